@@ -1,30 +1,30 @@
 # The latest result of each test and benchmark. See test/README.md.
 backlog: |
-  `GOMEMLIMIT=460MiB make bench ARGS='-only "^direct-local(-distinct-keys|-scheduled)?$$" -backlogs 100000,1000000 -write test/results/results.yaml'` at commit 080a04a9416c.
-  AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 2.30. Steal time: 0%.
+  `GOMEMLIMIT=460MiB make bench ARGS='-only "^direct-local(-distinct-keys|-scheduled)?$$" -backlogs 100000,1000000 -write test/results/results.yaml'` at commit e43fde5b5af4.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 3.04. Steal time: 0%.
 
   Memory is the producer's heap and stacks at the end of the phase.
 
   | System | Backlog | Phase | Jobs/s | CPU per job | Memory |
   |---|---|---|---|---|---|
-  | direct-local | 100,000 | fill | 97,000 | 14 µs | 220 MiB |
-  | direct-local | 100,000 | steady | 38,000 | 42 µs | 310 MiB |
-  | direct-local | 100,000 | drain | 65,000 | 27 µs | 240 MiB |
-  | direct-local | 1,000,000 | fill | 85,000 | 19 µs | 430 MiB |
-  | direct-local | 1,000,000 | steady | 54,000 | 32 µs | 330 MiB |
-  | direct-local | 1,000,000 | drain | 60,000 | 30 µs | 150 MiB |
-  | direct-local-distinct-keys | 100,000 | fill | 77,000 | 20 µs | 200 MiB |
-  | direct-local-distinct-keys | 100,000 | steady | 25,000 | 72 µs | 360 MiB |
-  | direct-local-distinct-keys | 100,000 | drain | 47,000 | 39 µs | 290 MiB |
-  | direct-local-distinct-keys | 1,000,000 | fill | 76,000 | 21 µs | 430 MiB |
-  | direct-local-distinct-keys | 1,000,000 | steady | 22,000 | 81 µs | 440 MiB |
-  | direct-local-distinct-keys | 1,000,000 | drain | 39,000 | 46 µs | 440 MiB |
-  | direct-local-scheduled | 100,000 | fill | 65,000 | 24 µs | 190 MiB |
-  | direct-local-scheduled | 100,000 | steady | 12,000 | 78 µs | 240 MiB |
-  | direct-local-scheduled | 100,000 | drain | 61,000 | 30 µs | 200 MiB |
-  | direct-local-scheduled | 1,000,000 | fill | 72,000 | 22 µs | 360 MiB |
-  | direct-local-scheduled | 1,000,000 | steady | 0 | 0 µs | 360 MiB |
-  | direct-local-scheduled | 1,000,000 | drain | 19,000 | 53 µs | 250 MiB |
+  | direct-local | 100,000 | fill | 57,000 | 27 µs | 210 MiB |
+  | direct-local | 100,000 | steady | 19,000 | 96 µs | 310 MiB |
+  | direct-local | 100,000 | drain | 31,000 | 59 µs | 260 MiB |
+  | direct-local | 1,000,000 | fill | 43,000 | 41 µs | 430 MiB |
+  | direct-local | 1,000,000 | steady | 16,000 | 110 µs | 430 MiB |
+  | direct-local | 1,000,000 | drain | 30,000 | 61 µs | 150 MiB |
+  | direct-local-distinct-keys | 100,000 | fill | 38,000 | 42 µs | 200 MiB |
+  | direct-local-distinct-keys | 100,000 | steady | 13,000 | 140 µs | 310 MiB |
+  | direct-local-distinct-keys | 100,000 | drain | 24,000 | 75 µs | 300 MiB |
+  | direct-local-distinct-keys | 1,000,000 | fill | 42,000 | 41 µs | 430 MiB |
+  | direct-local-distinct-keys | 1,000,000 | steady | 15,000 | 120 µs | 430 MiB |
+  | direct-local-distinct-keys | 1,000,000 | drain | 26,000 | 71 µs | 440 MiB |
+  | direct-local-scheduled | 100,000 | fill | 41,000 | 40 µs | 190 MiB |
+  | direct-local-scheduled | 100,000 | steady | 11,000 | 130 µs | 290 MiB |
+  | direct-local-scheduled | 100,000 | drain | 40,000 | 46 µs | 220 MiB |
+  | direct-local-scheduled | 1,000,000 | fill | 37,000 | 46 µs | 380 MiB |
+  | direct-local-scheduled | 1,000,000 | steady | 0 | 0 µs | 380 MiB |
+  | direct-local-scheduled | 1,000,000 | drain | 21,000 | 67 µs | 280 MiB |
 batch-memory: |
   In `make test-memory` at commit 698cf209, a producer with a limit of 512 MiB peaked at 444 MiB. It ran a million jobs in one batch, on a Local and
   on a Memory queue, and 131,000 batches of one job on a Local queue.
@@ -37,75 +37,79 @@ batches: |
   | PostgreSQL | Kills | 136 | 66 |
   | Local, on ext4 | 39 power losses | 656 | 27 |
 benchmark: |
-  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -write test/results/results.yaml'` at commit f1e751ee6433.
-  AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.05. Steal time: 1%.
+  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|tasks-local|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -write test/results/results.yaml'` at commit e43fde5b5af4.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.52. Steal time: 0%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full | sidecars-http-local | rabbitmq-quorum | jobs/s | 0.86 |
-  | full, prefetch 500 | sidecars-http-local | rabbitmq-quorum | jobs/s | 0.94 |
-  | full | sidecars-grpc-local | rabbitmq-quorum | jobs/s | 2.9 |
-  | full, prefetch 500 | sidecars-grpc-local | rabbitmq-quorum | jobs/s | 3.6 |
-  | full | sidecars-grpc-memory | jetstream-memory | jobs/s | 1.2 |
-  | full, prefetch 500 | sidecars-grpc-memory | jetstream-memory | jobs/s | 1.7 |
-  | full | direct-local | jetstream-file | jobs/s | 1.5 |
-  | full, prefetch 500 | direct-local | jetstream-file | jobs/s | 1.6 |
-  | full | direct-memory | jetstream-memory | jobs/s | 1.8 |
-  | full, prefetch 500 | direct-memory | jetstream-memory | jobs/s | 3.3 |
-  | full | direct-postgres | river | jobs/s | 2.7 |
-  | full, prefetch 500 | direct-postgres | river | jobs/s | 2.8 |
-  | full | sidecars-grpc-postgres-standby | river-standby | jobs/s | 2.5 |
-  | full, prefetch 500 | sidecars-grpc-postgres-standby | river-standby | jobs/s | 2.6 |
-  | full | sidecars-https-local | rabbitmq-quorum-single | jobs/s | 0.98 |
-  | full, prefetch 500 | sidecars-https-local | rabbitmq-quorum-single | jobs/s | 1.1 |
-  | full, 500 workers against 4 | direct-memory | direct-memory | CPU/job | 4.2 |
-  | full, 500 workers against 4 | direct-local | direct-local | CPU/job | 4.4 |
-  | full, 500 workers against 4 | direct-memory-batched | direct-memory-batched | CPU/job | 1.5 |
-  | full, 500 workers against 4 | direct-local-batched | direct-local-batched | CPU/job | 1.2 |
-  | full | direct-local | jetstream-file-always | jobs/s | 18 |
-  | full | direct-memory-keys | direct-memory | jobs/s | 0.47 |
-  | full | direct-local-keys | direct-local | jobs/s | 0.50 |
-  | full | direct-local-headers | direct-local | jobs/s | 0.76 |
-  | full | sidecars-http-local | post-only | jobs/s | 0.37 |
-  | 2,000/s | sidecars-http-local | rabbitmq-quorum | p50 | 1.5 |
-  | 2,000/s | sidecars-http-local | rabbitmq-quorum | p99 | 1.6 |
+  | full | sidecars-http-local: 11,000 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
+  | full, prefetch 500 | sidecars-http-local: 9,900 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
+  | full | sidecars-grpc-local: 29,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.7 |
+  | full, prefetch 500 | sidecars-grpc-local: 30,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.8 |
+  | full | sidecars-tasks-local: 20,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.5 |
+  | full, prefetch 500 | sidecars-tasks-local: 17,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.1 |
+  | full | sidecars-grpc-memory: 27,000 | jetstream-memory: 40,000 | jobs/s | 0.67 |
+  | full, prefetch 500 | sidecars-grpc-memory: 32,000 | jetstream-memory: 40,000 | jobs/s | 0.79 |
+  | full | direct-local: 31,000 | jetstream-file: 31,000 | jobs/s | 1.0 |
+  | full, prefetch 500 | direct-local: 34,000 | jetstream-file: 31,000 | jobs/s | 1.1 |
+  | full | direct-memory: 55,000 | jetstream-memory: 40,000 | jobs/s | 1.4 |
+  | full, prefetch 500 | direct-memory: 62,000 | jetstream-memory: 40,000 | jobs/s | 1.5 |
+  | full | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.6 |
+  | full, prefetch 500 | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.5 |
+  | full | sidecars-grpc-postgres-standby: 11,000 | river-standby: 4,200 | jobs/s | 2.6 |
+  | full, prefetch 500 | sidecars-grpc-postgres-standby: 14,000 | river-standby: 4,200 | jobs/s | 3.5 |
+  | full | sidecars-https-local: 4,300 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.4 |
+  | full, prefetch 500 | sidecars-https-local: 3,900 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.3 |
+  | full, 500 workers against 4 | direct-memory: 110 µs | direct-memory: 34 µs | CPU/job | 3.3 |
+  | full, 500 workers against 4 | direct-local: 120 µs | direct-local: 58 µs | CPU/job | 2.1 |
+  | full, 500 workers against 4 | direct-memory-batched: 50 µs | direct-memory-batched: 32 µs | CPU/job | 1.6 |
+  | full, 500 workers against 4 | direct-local-batched: 63 µs | direct-local-batched: 51 µs | CPU/job | 1.2 |
+  | full | direct-local: 31,000 | jetstream-file-always: 3,100 | jobs/s | 10 |
+  | full | direct-memory-keys: 31,000 | direct-memory: 55,000 | jobs/s | 0.56 |
+  | full | direct-local-keys: 22,000 | direct-local: 31,000 | jobs/s | 0.71 |
+  | full | direct-local-headers: 31,000 | direct-local: 31,000 | jobs/s | 0.99 |
+  | full | sidecars-http-local: 11,000 | post-only: 31,000 | jobs/s | 0.34 |
+  | 2,000/s | sidecars-http-local: 5.1 ms | rabbitmq-quorum: 3.9 ms | p50 | 1.3 |
+  | 2,000/s | sidecars-http-local: 16 ms | rabbitmq-quorum: 11 ms | p99 | 1.4 |
 benchmark-rows: |
-  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -write test/results/results.yaml'` at commit f1e751ee6433.
-  AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.05. Steal time: 1%.
+  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|tasks-local|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -write test/results/results.yaml'` at commit e43fde5b5af4.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.52. Steal time: 0%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full | sidecars-http-local | rabbitmq-quorum | jobs/s | 0.86 |
-  | full, prefetch 500 | sidecars-http-local | rabbitmq-quorum | jobs/s | 0.94 |
-  | full | sidecars-grpc-local | rabbitmq-quorum | jobs/s | 2.9 |
-  | full, prefetch 500 | sidecars-grpc-local | rabbitmq-quorum | jobs/s | 3.6 |
-  | full | sidecars-grpc-memory | jetstream-memory | jobs/s | 1.2 |
-  | full, prefetch 500 | sidecars-grpc-memory | jetstream-memory | jobs/s | 1.7 |
-  | full | direct-local | jetstream-file | jobs/s | 1.5 |
-  | full, prefetch 500 | direct-local | jetstream-file | jobs/s | 1.6 |
-  | full | direct-memory | jetstream-memory | jobs/s | 1.8 |
-  | full, prefetch 500 | direct-memory | jetstream-memory | jobs/s | 3.3 |
-  | full | direct-postgres | river | jobs/s | 2.7 |
-  | full, prefetch 500 | direct-postgres | river | jobs/s | 2.8 |
-  | full | sidecars-grpc-postgres-standby | river-standby | jobs/s | 2.5 |
-  | full, prefetch 500 | sidecars-grpc-postgres-standby | river-standby | jobs/s | 2.6 |
-  | full | sidecars-https-local | rabbitmq-quorum-single | jobs/s | 0.98 |
-  | full, prefetch 500 | sidecars-https-local | rabbitmq-quorum-single | jobs/s | 1.1 |
-  | full, 500 workers against 4 | direct-memory | direct-memory | CPU/job | 4.2 |
-  | full, 500 workers against 4 | direct-local | direct-local | CPU/job | 4.4 |
-  | full, 500 workers against 4 | direct-memory-batched | direct-memory-batched | CPU/job | 1.5 |
-  | full, 500 workers against 4 | direct-local-batched | direct-local-batched | CPU/job | 1.2 |
-  | full | direct-local | jetstream-file-always | jobs/s | 18 |
-  | full | direct-memory-keys | direct-memory | jobs/s | 0.47 |
-  | full | direct-local-keys | direct-local | jobs/s | 0.50 |
-  | full | direct-local-headers | direct-local | jobs/s | 0.76 |
-  | full | sidecars-http-local | post-only | jobs/s | 0.37 |
-  | 2,000/s | sidecars-http-local | rabbitmq-quorum | p50 | 1.5 |
-  | 2,000/s | sidecars-http-local | rabbitmq-quorum | p99 | 1.6 |
+  | full | sidecars-http-local: 11,000 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
+  | full, prefetch 500 | sidecars-http-local: 9,900 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
+  | full | sidecars-grpc-local: 29,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.7 |
+  | full, prefetch 500 | sidecars-grpc-local: 30,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.8 |
+  | full | sidecars-tasks-local: 20,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.5 |
+  | full, prefetch 500 | sidecars-tasks-local: 17,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.1 |
+  | full | sidecars-grpc-memory: 27,000 | jetstream-memory: 40,000 | jobs/s | 0.67 |
+  | full, prefetch 500 | sidecars-grpc-memory: 32,000 | jetstream-memory: 40,000 | jobs/s | 0.79 |
+  | full | direct-local: 31,000 | jetstream-file: 31,000 | jobs/s | 1.0 |
+  | full, prefetch 500 | direct-local: 34,000 | jetstream-file: 31,000 | jobs/s | 1.1 |
+  | full | direct-memory: 55,000 | jetstream-memory: 40,000 | jobs/s | 1.4 |
+  | full, prefetch 500 | direct-memory: 62,000 | jetstream-memory: 40,000 | jobs/s | 1.5 |
+  | full | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.6 |
+  | full, prefetch 500 | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.5 |
+  | full | sidecars-grpc-postgres-standby: 11,000 | river-standby: 4,200 | jobs/s | 2.6 |
+  | full, prefetch 500 | sidecars-grpc-postgres-standby: 14,000 | river-standby: 4,200 | jobs/s | 3.5 |
+  | full | sidecars-https-local: 4,300 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.4 |
+  | full, prefetch 500 | sidecars-https-local: 3,900 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.3 |
+  | full, 500 workers against 4 | direct-memory: 110 µs | direct-memory: 34 µs | CPU/job | 3.3 |
+  | full, 500 workers against 4 | direct-local: 120 µs | direct-local: 58 µs | CPU/job | 2.1 |
+  | full, 500 workers against 4 | direct-memory-batched: 50 µs | direct-memory-batched: 32 µs | CPU/job | 1.6 |
+  | full, 500 workers against 4 | direct-local-batched: 63 µs | direct-local-batched: 51 µs | CPU/job | 1.2 |
+  | full | direct-local: 31,000 | jetstream-file-always: 3,100 | jobs/s | 10 |
+  | full | direct-memory-keys: 31,000 | direct-memory: 55,000 | jobs/s | 0.56 |
+  | full | direct-local-keys: 22,000 | direct-local: 31,000 | jobs/s | 0.71 |
+  | full | direct-local-headers: 31,000 | direct-local: 31,000 | jobs/s | 0.99 |
+  | full | sidecars-http-local: 11,000 | post-only: 31,000 | jobs/s | 0.34 |
+  | 2,000/s | sidecars-http-local: 5.1 ms | rabbitmq-quorum: 3.9 ms | p50 | 1.3 |
+  | 2,000/s | sidecars-http-local: 16 ms | rabbitmq-quorum: 11 ms | p99 | 1.4 |
 
   ### Throughput
 
@@ -113,42 +117,44 @@ benchmark-rows: |
 
   | System | Jobs/s | Range of the runs | CPU per job |
   |---|---|---|---|
-  | direct-memory | 88,000 | 78,000–130,000 | 20 µs |
-  | direct-local | 55,000 | 45,000–85,000 | 31 µs |
-  | direct-postgres | 25,000 | 21,000–42,000 | 55 µs |
-  | direct-memory-batched | 94,000 | 70,000–150,000 | 19 µs |
-  | direct-local-batched | 48,000 | 43,000–78,000 | 37 µs |
-  | direct-memory-keys | 41,000 | 34,000–59,000 | 44 µs |
-  | direct-local-keys | 28,000 | 27,000–38,000 | 64 µs |
-  | direct-local-headers | 42,000 | 35,000–67,000 | 42 µs |
-  | sidecars-grpc-memory | 61,000 | 49,000–77,000 | 30 µs |
-  | sidecars-grpc-local | 38,000 | 31,000–50,000 | 46 µs |
-  | sidecars-grpc-postgres-standby | 17,000 | 14,000–19,000 | 87 µs |
-  | sidecars-http-local | 11,000 | 9,100–15,000 | 170 µs |
-  | sidecars-https-local | 4,200 | 3,500–5,400 | 440 µs |
-  | jetstream-memory | 49,000 | 46,000–83,000 | 38 µs |
-  | jetstream-file | 38,000 | 32,000–60,000 | 45 µs |
-  | jetstream-file-always | 3,000 | 1,400–3,600 | 190 µs |
-  | rabbitmq-quorum | 13,000 | 11,000–20,000 | 140 µs |
-  | rabbitmq-quorum-single | 4,300 | 3,200–7,000 | 440 µs |
-  | river | 9,200 | 6,800–12,000 | 190 µs |
-  | river-standby | 6,700 | 5,000–9,100 | 260 µs |
-  | post-only | 30,000 | 26,000–41,000 | 59 µs |
+  | direct-memory | 55,000 | 44,000–92,000 | 34 µs |
+  | direct-local | 31,000 | 29,000–57,000 | 58 µs |
+  | direct-postgres | 15,000 | 14,000–27,000 | 88 µs |
+  | direct-memory-batched | 55,000 | 47,000–93,000 | 32 µs |
+  | direct-local-batched | 35,000 | 30,000–57,000 | 51 µs |
+  | direct-memory-keys | 31,000 | 26,000–51,000 | 60 µs |
+  | direct-local-keys | 22,000 | 18,000–34,000 | 82 µs |
+  | direct-local-headers | 31,000 | 25,000–43,000 | 56 µs |
+  | sidecars-grpc-memory | 27,000 | 26,000–49,000 | 66 µs |
+  | sidecars-grpc-local | 29,000 | 19,000–36,000 | 61 µs |
+  | sidecars-tasks-local | 20,000 | 15,000–24,000 | 93 µs |
+  | sidecars-grpc-postgres-standby | 11,000 | 9,600–17,000 | 140 µs |
+  | sidecars-http-local | 11,000 | 7,400–15,000 | 180 µs |
+  | sidecars-https-local | 4,300 | 3,200–6,000 | 430 µs |
+  | jetstream-memory | 40,000 | 30,000–61,000 | 46 µs |
+  | jetstream-file | 31,000 | 24,000–46,000 | 58 µs |
+  | jetstream-file-always | 3,100 | 3,000–3,900 | 170 µs |
+  | rabbitmq-quorum | 7,800 | 6,700–12,000 | 240 µs |
+  | rabbitmq-quorum-single | 3,000 | 2,900–4,500 | 620 µs |
+  | river | 5,800 | 4,900–10,000 | 330 µs |
+  | river-standby | 4,200 | 3,500–7,300 | 460 µs |
+  | post-only | 31,000 | 21,000–36,000 | 58 µs |
 
   Jobs per second by payload × workers:
 
   | System | 256 B × 4, prefetch 500 | 256 B × 500 |
   |---|---|---|
-  | sidecars-http-local | 12,000 |  |
-  | sidecars-grpc-local | 46,000 |  |
-  | sidecars-grpc-memory | 85,000 |  |
-  | direct-local | 62,000 | 14,000 |
-  | direct-memory | 160,000 | 24,000 |
-  | direct-postgres | 25,000 |  |
-  | sidecars-grpc-postgres-standby | 17,000 |  |
-  | sidecars-https-local | 4,500 |  |
-  | direct-memory-batched |  | 68,000 |
-  | direct-local-batched |  | 41,000 |
+  | sidecars-http-local | 9,900 |  |
+  | sidecars-grpc-local | 30,000 |  |
+  | sidecars-tasks-local | 17,000 |  |
+  | sidecars-grpc-memory | 32,000 |  |
+  | direct-local | 34,000 | 16,000 |
+  | direct-memory | 62,000 | 18,000 |
+  | direct-postgres | 15,000 |  |
+  | sidecars-grpc-postgres-standby | 14,000 |  |
+  | sidecars-https-local | 3,900 |  |
+  | direct-memory-batched |  | 39,000 |
+  | direct-local-batched |  | 29,000 |
 
   ### Latency
 
@@ -156,8 +162,8 @@ benchmark-rows: |
 
   | System | Jobs/s | p50 | p99 | CPU per job |
   |---|---|---|---|---|
-  | sidecars-http-local | 2,000 | 3.9 ms | 13 ms | 790 µs |
-  | rabbitmq-quorum | 2,000 | 2.6 ms | 8.3 ms | 740 µs |
+  | sidecars-http-local | 2,000 | 5.1 ms | 16 ms | 830 µs |
+  | rabbitmq-quorum | 2,000 | 3.9 ms | 11 ms | 840 µs |
 
   ### Systems
 
@@ -169,9 +175,10 @@ benchmark-rows: |
   - `direct-memory-keys`: like direct-memory; jobs have three priorities and 10,000 keys.
   - `direct-local-keys`: like direct-local; jobs have three priorities and 10,000 keys.
   - `direct-local-headers`: like direct-local; jobs have two ordinary headers and no options.
-  - `sidecars-grpc-memory`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the apps use wire.Codec; Memory queue.
-  - `sidecars-grpc-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the apps use wire.Codec; Local queue, synced before a job counts as stored.
-  - `sidecars-grpc-postgres-standby`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the apps use wire.Codec; PostgreSQL queue, committed before a job counts as stored; a synchronous standby on the same disk; a relay adds 1ms to each round trip of the clients and of the standby.
+  - `sidecars-grpc-memory`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; Memory queue.
+  - `sidecars-grpc-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; Local queue, synced before a job counts as stored.
+  - `sidecars-tasks-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve with a typed task, whose JSON holds the payload in Base64; Local queue, synced before a job counts as stored.
+  - `sidecars-grpc-postgres-standby`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; PostgreSQL queue, committed before a job counts as stored; a synchronous standby on the same disk; a relay adds 1ms to each round trip of the clients and of the standby.
   - `sidecars-http-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; batched CloudEvents over HTTP in, one POST per job out on loopback, 16 at a time per worker; Local queue, synced before a job counts as stored.
   - `sidecars-https-local`: like sidecars-http-local, but one request per job in, from 64 callers, over HTTP/1.1 and TLS 1.3, with a ServiceAccount token (RS256) that is checked as in a cluster; a stub answers for the API server.
   - `jetstream-memory`: NATS 2.15.3 embedded in the producer's process, work-queue retention, memory storage, one replica, no TLS; batched async publishing over loopback; one shared durable pull consumer, an ack per job, batches of 500, max ack pending 20000.
@@ -183,25 +190,25 @@ benchmark-rows: |
   - `river-standby`: like river; a synchronous standby on the same disk; a relay adds 1ms to each round trip of the clients and of the standby.
   - `post-only`: no queue and no sidecars; one POST per job to the workers' net/http servers on loopback, without CloudEvents headers, 16 at a time per worker.
 broken-worker: |
-  `make bench-elastic SCENARIO=broken-worker ARGS='-seed 1 -scale 1 -window 30s'` at commit ec0c3019fede, 2 cores, load average 0.28.
+  `make bench-elastic SCENARIO=broken-worker ARGS='-seed 1 -scale 1 -window 30s'` at commit e43fde5b5af4, 2 cores, load average 0.40.
 
   Each system received 90 good jobs, which are 360 seconds of work.
 
   | System | Dead letters | Failed executions | Broken pod removed after | Last job ended after | Pod seconds |
   |---|--:|--:|--:|--:|--:|
-  | WorkerPool, built-in autoscaling | 0 | 61 | 64 s | 146 s | 438 |
+  | WorkerPool, built-in autoscaling | 0 | 61 | 64 s | 145 s | 435 |
   | Deployment, tuned, 20 attempts | 7 | 184 | Never | 189 s | 603 |
-  | Deployment, tuned, no limit on attempts | 0 | 192 | Never | 197 s | 633 |
+  | Deployment, tuned, no limit on attempts | 0 | 193 | Never | 198 s | 632 |
 celery: |
-  `make bench-sdk ARGS='--only celery-workpulling celery-redis celery-rabbitmq --rounds 3 --broker-jobs 1000 --singles 50'` at commit 481d15c8, on two cores of an Intel Xeon.
+  `make bench-sdk ARGS='--rounds 5 --broker-jobs 1000 --singles 100'` at commit e43fde5b, on two cores of an Intel Xeon.
 
   | Broker | Tasks/s | Median time from `delay()` to the start | CPU time for a task: publisher, servers, worker |
   |---|---|---|---|
-  | A flow with a Local queue | 200 | 6.3 ms | 3.1, 1.8 and 3.5 ms |
-  | A RabbitMQ quorum queue | 240 | 4.1 ms | 2.6, 1.4 and 2.6 ms |
-  | Redis, which writes nothing to disk | 240 | 3.1 ms | 2.8, 0.5 and 3.6 ms |
+  | A flow with a Local queue | 170 | 6.5 ms | 3.6, 1.7 and 3.3 ms |
+  | A RabbitMQ quorum queue | 260 | 3.6 ms | 2.5, 1.3 and 2.4 ms |
+  | Redis, which writes nothing to disk | 250 | 3.0 ms | 2.8, 0.5 and 3.5 ms |
 
-  **A flow reaches 0.84 of RabbitMQ's rate** (0.69 to 0.90 in the rounds).
+  **A flow reaches 0.75 of RabbitMQ's rate** in the median round, and 0.65 to 0.98 in the others.
 changes: |
   The specs of `make nightly STEPS=e2e-elastic` at commit b73e2812, 2 cores, load average up to 75. The tables below are from the same run.
 
@@ -246,9 +253,9 @@ chaos: |
   | signing key of tokens replaced | 1 | 2 s | 1 s | 5 s |
   | no fault | 0 | under 1 s | 2 s | under 1 s |
 console: |
-  `make bench-console ARGS='-rounds 3 -window 4s'` at commit f1e751ee, on two cores of an AMD EPYC.
+  `make bench-console ARGS='-rounds 3 -window 4s'` at commit e43fde5b, on two cores of an Intel Xeon.
 
-  Over a million waiting jobs, five of eight pages answered within 5 ms. The newest jobs took 54 ms, those of one key 150 ms, and 10,000 dead letters 78 ms.
+  Over a million waiting jobs, five of eight pages answered within 8 ms. The newest jobs took 110 ms, those of one key 330 ms, and 10,000 dead letters 290 ms.
   The cost of eight open pages to the flow was below the machine's noise.
 crash-local: |
   `make crash FOCUS=TestKillsUnderLoad DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 11.24.
@@ -273,25 +280,25 @@ crash-takeover: |
   Takeover time over 36 kills: shortest 426ms, median 754ms, longest 987ms.
   Jobs lost: 0 of 27,778.
 disk: |
-  `go test ./runtime/queue/local -run - -bench Space -benchtime 1x` at commit f1e751ee.
+  `go test ./runtime/queue/local -run - -bench Space -benchtime 1x` at commit e43fde5b.
 
   | State | Bytes per job | Multiple of the payload |
   |---|---:|---:|
   | All jobs wait | 750 | 2.9 |
-  | After the drain | 430 | 1.7 |
+  | After the drain | 440 | 1.7 |
   | After the deduplication window | 78 | 0.3 |
 elastic: |
-  `make bench-elastic SCENARIO=elastic ARGS='-seed 1 -scale 1 -window 30s'` at commit 032ae13757a8, 2 cores, load average 1.77.
+  `make bench-elastic SCENARIO=elastic ARGS='-seed 1 -scale 1 -window 30s'` at commit e43fde5b5af4, 2 cores, load average 0.87.
 
   Every system completed all 60 jobs, which are 1,269 seconds of work.
 
   | System | Executions repeated | Work seconds wasted | Pod seconds | Wait p50 | Wait p99 | API writes | Pods evicted |
   |---|--:|--:|--:|--:|--:|--:|--:|
-  | WorkerPool, built-in autoscaling | 0 | 0 | 1,400 | 8 s | 35 s | 1,100 | 2 |
-  | WorkerPool, HPA | 0 | 0 | 1,800 | 17 s | 45 s | 1,100 | 3 |
-  | Deployment, default grace | 5 | 270 | 2,100 | 17 s | 178 s | 660 | 3 |
-  | Deployment, tuned | 0 | 0 | 2,000 | 16 s | 43 s | 720 | 3 |
-  | Job per message | 0 | 0 | 1,400 | 12 s | 48 s | 1,400 | 3 |
+  | WorkerPool, built-in autoscaling | 0 | 0 | 1,600 | 14 s | 56 s | 1,200 | 3 |
+  | WorkerPool, HPA | 0 | 0 | 2,100 | 22 s | 58 s | 1,100 | 3 |
+  | Deployment, default grace | 7 | 360 | 2,300 | 20 s | 167 s | 650 | 3 |
+  | Deployment, tuned | 0 | 0 | 2,100 | 19 s | 48 s | 700 | 3 |
+  | Job per message | 0 | 0 | 1,700 | 20 s | 57 s | 1,400 | 3 |
 failover: |
   | The leader was | Time to the pod | Time to the flow's updated status |
   |---|---:|---:|
@@ -304,38 +311,30 @@ fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
   Fuzzers: 68. Executions: 802133. Failed: none.
-go: |
-  `make bench ARGS='-runs 3 -only "^(sidecars-(grpc|tasks|http)-local|rabbitmq-quorum)/flood/256B/4w$$"'` at commit c0360a69, on two cores of an Intel Xeon.
-
-  | Worker | Jobs/s | Ratio to a RabbitMQ quorum queue |
-  |---|---|---|
-  | `Serve` with a `Handler` | 22,000 | 2.7 |
-  | `Serve` with a typed task, whose JSON holds the payload in Base64 | 18,000 | 2.1 |
-  | An HTTP handler | 10,000 | 1.2 |
 large: |
-  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit a717647380a3.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.55. Steal time: 0%.
+  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit e43fde5b5af4.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.01. Steal time: 0%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full, 100 KiB | direct-local | rabbitmq-quorum | jobs/s | 0.93 |
-  | full, 100 KiB | sidecars-http-local | rabbitmq-quorum | jobs/s | 0.72 |
-  | full, 100 KiB | sidecars-grpc-local | rabbitmq-quorum | jobs/s | 0.74 |
-  | full, 100 KiB | direct-postgres | river | jobs/s | 2.2 |
+  | full, 100 KiB | direct-local: 780 | rabbitmq-quorum: 940 | jobs/s | 0.83 |
+  | full, 100 KiB | sidecars-http-local: 540 | rabbitmq-quorum: 940 | jobs/s | 0.58 |
+  | full, 100 KiB | sidecars-grpc-local: 600 | rabbitmq-quorum: 940 | jobs/s | 0.63 |
+  | full, 100 KiB | direct-postgres: 350 | river: 110 | jobs/s | 3.1 |
 large-rows: |
-  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit a717647380a3.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.55. Steal time: 0%.
+  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit e43fde5b5af4.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.01. Steal time: 0%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full, 100 KiB | direct-local | rabbitmq-quorum | jobs/s | 0.93 |
-  | full, 100 KiB | sidecars-http-local | rabbitmq-quorum | jobs/s | 0.72 |
-  | full, 100 KiB | sidecars-grpc-local | rabbitmq-quorum | jobs/s | 0.74 |
-  | full, 100 KiB | direct-postgres | river | jobs/s | 2.2 |
+  | full, 100 KiB | direct-local: 780 | rabbitmq-quorum: 940 | jobs/s | 0.83 |
+  | full, 100 KiB | sidecars-http-local: 540 | rabbitmq-quorum: 940 | jobs/s | 0.58 |
+  | full, 100 KiB | sidecars-grpc-local: 600 | rabbitmq-quorum: 940 | jobs/s | 0.63 |
+  | full, 100 KiB | direct-postgres: 350 | river: 110 | jobs/s | 3.1 |
 
   ### Throughput
 
@@ -343,12 +342,12 @@ large-rows: |
 
   | System | Jobs/s | Range of the runs | CPU per job |
   |---|---|---|---|
-  | direct-local | 950 | 750–1,200 | 1,600 µs |
-  | rabbitmq-quorum | 1,000 | 920–1,100 | 1,400 µs |
-  | sidecars-http-local | 730 | 730–840 | 2,400 µs |
-  | sidecars-grpc-local | 750 | 630–780 | 2,400 µs |
-  | direct-postgres | 400 | 320–420 | 3,100 µs |
-  | river | 180 | 97–180 | 11,000 µs |
+  | direct-local | 780 | 760–1,000 | 2,300 µs |
+  | rabbitmq-quorum | 940 | 910–970 | 1,500 µs |
+  | sidecars-http-local | 540 | 520–560 | 3,400 µs |
+  | sidecars-grpc-local | 600 | 560–610 | 3,100 µs |
+  | direct-postgres | 350 | 330–360 | 3,700 µs |
+  | river | 110 | 96–130 | 17,000 µs |
 losses: |
   | Loss of one worker | Three workers ready again | Reruns |
   |---|---:|---:|
@@ -406,14 +405,14 @@ nightly: |
   | helm4 | Passed | 15 | 52fa7983b211 |
   | microbench | Passed | 11 | f1e751ee6433 |
 operator: |
-  `make bench-operator ARGS='-flows=1000 -namespaces=20 -deployments -patience=10m -restart=false'` at commit f1e751ee, on two cores of an AMD EPYC.
+  `make bench-operator ARGS='-flows=1000 -namespaces=20 -deployments -patience=10m -restart=false'` at commit e43fde5b, on two cores of an Intel Xeon.
 
   | Phase | Time, s | Ratio | Writes | CPU, s | Peak memory, MiB |
   |---|---:|---:|---:|---:|---:|
-  | Create everything | 420 (170) | 2.6 | 35,000 (20,000) | 110 (46) | 440 (660) |
-  | Add a worker to each pool | 91 (55) | 1.7 | 4,100 (8,200) | 46 (19) | 440 (740) |
-  | Remove one from each | 120 (51) | 2.3 | 4,200 (8,000) | 71 (19) | 440 (770) |
-  | Kill ten workers | 1.8 (1.5) | 1.3 | 71 (74) | 0.9 (0.2) | 440 (770) |
+  | Create everything | 490 (180) | 2.7 | 36,000 (20,000) | 130 (50) | 440 (670) |
+  | Add a worker to each pool | 110 (56) | 2.0 | 4,200 (8,000) | 64 (18) | 440 (680) |
+  | Remove one from each | 97 (51) | 1.9 | 4,200 (8,000) | 64 (19) | 440 (800) |
+  | Kill ten workers | 1.8 (2.1) | 0.86 | 71 (78) | 0.9 (0.3) | 440 (800) |
 outages: |
   The specs of `make nightly STEPS=e2e-faults` at commit 4f18fac5, 2 cores, load average about 30.
 
@@ -426,47 +425,47 @@ outages: |
 
   A worker that was requested right after the API server's outage was bound 82 s later.
 pooler: |
-  `go test ./runtime/queue/postgres -run - -bench Life -benchtime 2000x`, twice, with PostgreSQL 15 at commit f1e751ee, on two cores of an AMD EPYC.
+  `go test ./runtime/queue/postgres -run - -bench Life -benchtime 2000x`, twice, with PostgreSQL 15 at commit e43fde5b, on two cores of an Intel Xeon.
 
   | Jobs per transaction | Direct | Behind PgBouncer |
   |---:|---:|---:|
-  | 1 | 500–620 µs | 1,500–2,000 µs |
-  | 16 | 50 µs | 95–140 µs |
-  | 340 | 15–20 µs | 30 µs |
+  | 1 | 690–820 µs | 2,800–3,100 µs |
+  | 16 | 90–95 µs | 240 µs |
+  | 340 | 39–44 µs | 49–59 µs |
 restart: |
-  A producer restarts over ten million waiting jobs of 32 B in a Local queue in 27 s, with a peak of 120 MiB of Go memory:
-  `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit f1e751ee, on two cores of an AMD EPYC.
+  A producer restarts over ten million waiting jobs of 32 B in a Local queue in 48 s, with a peak of 120 MiB of Go memory:
+  `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit e43fde5b, on two cores of an Intel Xeon.
 sdk: |
-  `make bench-sdk ARGS='--rounds 5'` at commit f1e751ee, on two cores of an AMD EPYC.
+  `make bench-sdk ARGS='--rounds 5 --broker-jobs 1000 --singles 100'` at commit e43fde5b, on two cores of an Intel Xeon.
 
   | System | Jobs at once | Jobs/s | Median time from submit to result |
   |---|---|---|---|
-  | Python SDK | 8 | 3,100 | 3.5 ms |
-  | Celery 5.6 on a RabbitMQ 4.2 quorum queue, with late acknowledgements | 8 | 390 | 4.2 ms |
-  | **Ratio** | | **7.1** (6.3 to 8.2) | **0.8** (0.7 to 0.9) |
-  | TypeScript SDK | 100 | 5,500 | 2.7 ms |
-  | BullMQ 6.9 on Redis 7.0, with `appendfsync always` | 100 | 3,700 | 2.2 ms |
-  | **Ratio** | | **1.5** (1.3 to 1.9) | **1.2** (0.9 to 1.6) |
+  | Python SDK | 8 | 2,100 | 4.1 ms |
+  | Celery 5.6 on a RabbitMQ 4.2 quorum queue, with late acknowledgements | 8 | 300 | 5.2 ms |
+  | **Ratio** | | **7.2** (6.5 to 9.7) | **0.85** (0.61 to 1.05) |
+  | TypeScript SDK | 100 | 4,600 | 3.0 ms |
+  | BullMQ 6.9 on Redis 8.8, with `appendfsync always` | 100 | 2,200 | 3.3 ms |
+  | **Ratio** | | **2.2** (1.6 to 3.2) | **1.00** (0.69 to 1.38) |
 seeds: |
   `make sweep SEEDS=20000` at commit 9114b33201b6, 2 cores, load average 14.73.
 
   Seeds 1 to 20,000 broke no invariant.
 slow-start: |
-  `make bench-elastic SCENARIO=slow-start ARGS='-seed 1 -scale 1'` at commit f1e751ee6433, 2 cores, load average 0.39.
+  `make bench-elastic SCENARIO=slow-start ARGS='-seed 1 -scale 1'` at commit e43fde5b5af4, 2 cores, load average 0.45.
 
   Every system completed all 24 jobs, which are 127 seconds of work.
 
   | System | Start | Pod seconds | Simulated | Wait p50 | Simulated | Wait p95 | Simulated |
   |---|--:|--:|--:|--:|--:|--:|--:|
-  | Seed 1: WorkerPool, defaults | 40 s | 1201 | 1195 (-0 %) | 21 s | 23 s | 41 s | 41 s |
-  | Seed 1: WorkerPool, wait target | 33 s | 229 | 211 (-8 %) | 43 s | 40 s | 52 s | 47 s |
-  | Seed 1: Deployment, HPA | 32 s | 1090 |  | 22 s |  | 40 s |  |
-  | Seed 2: WorkerPool, defaults | 37 s | 1203 | 1195 (-1 %) | 2 s | 0 s | 40 s | 38 s |
-  | Seed 2: WorkerPool, wait target | 32 s | 229 | 202 (-12 %) | 29 s | 24 s | 46 s | 39 s |
-  | Seed 2: Deployment, HPA | 32 s | 1105 |  | 1 s |  | 38 s |  |
-  | Seed 3: WorkerPool, defaults | 38 s | 1241 | 1236 (-0 %) | 5 s | 5 s | 40 s | 40 s |
-  | Seed 3: WorkerPool, wait target | 32 s | 245 | 233 (-5 %) | 25 s | 22 s | 61 s | 55 s |
-  | Seed 3: Deployment, HPA | 32 s | 1150 |  | 6 s |  | 42 s |  |
+  | Seed 1: WorkerPool, defaults | 36 s | 1196 | 1195 (-0 %) | 21 s | 19 s | 40 s | 37 s |
+  | Seed 1: WorkerPool, wait target | 36 s | 237 | 218 (-8 %) | 47 s | 43 s | 55 s | 50 s |
+  | Seed 1: Deployment, HPA | 32 s | 1112 |  | 23 s |  | 39 s |  |
+  | Seed 2: WorkerPool, defaults | 37 s | 1196 | 1195 (-0 %) | 2 s | 0 s | 40 s | 38 s |
+  | Seed 2: WorkerPool, wait target | 36 s | 246 | 229 (-7 %) | 32 s | 28 s | 48 s | 42 s |
+  | Seed 2: Deployment, HPA | 32 s | 1100 |  | 2 s |  | 39 s |  |
+  | Seed 3: WorkerPool, defaults | 38 s | 1239 | 1236 (-0 %) | 6 s | 5 s | 40 s | 40 s |
+  | Seed 3: WorkerPool, wait target | 34 s | 256 | 241 (-6 %) | 26 s | 23 s | 62 s | 57 s |
+  | Seed 3: Deployment, HPA | 33 s | 1146 |  | 7 s |  | 42 s |  |
 soak: |
   `make bench ARGS='-only ^direct-local$$ -soak 30m -write test/results/results.yaml'` at commit 9114b33201b6.
   Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 13.56. Steal time: 3%.
@@ -478,24 +477,24 @@ soak: |
   | producer-0 | 150 MiB | 170 MiB | flat |
   | worker-1 | 34 MiB | 32 MiB | flat |
 sources: |
-  `make bench ARGS='-only "^(source-.*|sidecars-grpc-local)/flood/256B/4w$$" -runs 3 -warm 4 -seconds 2'` at commit f1e751ee, on two cores of an AMD EPYC.
+  `make bench ARGS='-only "^(source-.*|sidecars-grpc-local)/flood/256B/4w$$" -runs 3 -warm 4 -seconds 2'` at commit e43fde5b, on two cores of an Intel Xeon.
 
   | Source | Jobs/s | Ratio to the same flow without a source |
   |---|---|---|
-  | JetStream | 11,000 | 0.34 |
-  | PostgreSQL outbox | 11,000 | 0.34 |
-  | RabbitMQ quorum queue | 7,300 | 0.22 |
+  | JetStream | 8,900 | 0.42 |
+  | PostgreSQL outbox | 8,800 | 0.41 |
+  | RabbitMQ quorum queue | 5,600 | 0.26 |
 start: |
-  `make bench-elastic SCENARIO=start ARGS='-seed 1 -scale 1'` at commit f1e751ee6433, 2 cores, load average 1.68.
+  `make bench-elastic SCENARIO=start ARGS='-seed 1 -scale 1'` at commit e43fde5b5af4, 2 cores, load average 2.22.
 
   | Pod | Starts | Fastest | Median | Slowest | Median over a plain pod |
   |---|--:|--:|--:|--:|--:|
-  | Plain pod | 5 | 0.6 s | 0.6 s | 0.7 s | +0.0 s |
-  | Worker, HTTP handler | 5 | 0.8 s | 0.9 s | 0.9 s | +0.3 s |
-  | Worker, command | 5 | 0.9 s | 0.9 s | 1.0 s | +0.3 s |
+  | Plain pod | 5 | 0.5 s | 0.5 s | 0.6 s | +0.0 s |
+  | Worker, HTTP handler | 5 | 0.8 s | 0.8 s | 1.1 s | +0.3 s |
+  | Worker, command | 5 | 0.8 s | 0.9 s | 0.9 s | +0.3 s |
 storm: |
-  When 200 worker sidecars started at once in one process, all were bound after 1.2 s. Each made two API requests, and the producer about 30:
-  `go test -tags integration ./test/integration/storm -v` at commit f1e751ee, on two cores of an AMD EPYC.
+  When 200 worker sidecars started at once in one process, all were bound after 2.3 s. Each made two API requests, and the producer four:
+  `go test -tags integration ./test/integration/storm -v` at commit e43fde5b, on two cores of an Intel Xeon.
 wake: |
   | From the submission until | Median | Longest |
   |---|---:|---:|
