@@ -46,8 +46,8 @@ type canary struct {
 	failed, shared string
 	// pausedAlone means that a producer has paused the revision while an old one may work.
 	pausedAlone bool
-	// succeeded means that it has finished a job of any flow.
-	succeeded bool
+	// succeeded means that it has finished a job of any flow, and failedAny that it has failed one.
+	succeeded, failedAny bool
 }
 
 // holds reports whether the rollout must stay at its first step.
@@ -73,6 +73,7 @@ func (o *observation) judgeRevision() (c canary) {
 	for _, flow := range o.flows {
 		record, pause := flow.recordOf(o.pool.Name, revision)
 		c.succeeded = c.succeeded || record.GetSucceeded() && pause == nil
+		c.failedAny = c.failedAny || record.GetFailedJobs() > 0
 		v := o.judgeFlow(flow)
 		switch v {
 		case verdictPassed, verdictOneBadJob:

@@ -158,15 +158,26 @@ func TestTheFirstOutcomeJudgesADeployToAnIdlePool(t *testing.T) {
 }
 
 func TestAJobThatCrashesItsWorkerIsNoFailureToStart(t *testing.T) {
-	s := newGPUSite(t, 9, 1)
-	s.want("good")
-	s.scaleTo(0)
-	s.image("packers", "new")
-	s.want()
-	s.reportRevisions(&revisionRecord{FailedJobs: 1}, 0)
-	s.unready["new"] = corev1.ContainerStatus{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}}
-	s.scaleTo(1)
-	s.want("new")
+	for name, tc := range map[string]struct {
+		failed, oldFailed uint32
+		want              []string
+	}{
+		"it crashes the new revision":       {1, 0, []string{"new"}},
+		"it crashed the old revision too":   {1, 1, []string{"new"}},
+		"a crash before any job, in outage": {0, outageJobs, []string{"good", "new"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newGPUSite(t, 9, 1)
+			s.want("good")
+			s.scaleTo(0)
+			s.image("packers", "new")
+			s.want()
+			s.reportRevisions(&revisionRecord{FailedJobs: tc.failed}, tc.oldFailed)
+			s.unready["new"] = corev1.ContainerStatus{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}}
+			s.scaleTo(1)
+			s.want(tc.want...)
+		})
+	}
 }
 
 // reportRevisions replaces the producer's report. The old revision has failed oldFailed jobs.
@@ -241,7 +252,7 @@ func TestAPoolThatCannotGrowPassesDeployTools(t *testing.T) {
 		want                     bool
 	}{{0, 4, true}, {2, 4, true}, {3, 4, false}, {0, 0, false}} {
 		o := observed(snapshotOf(4, make1("a"), make1("b")))
-		o.snapshot.quotaFull = true
+		o.snapshot.atPodLimit = true
 		o.snapshot.peakReady = 3 // it has lost room during its rollout
 		o.snapshot.maxReplicas = int(tc.maxReplicas)
 		o.pool.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MinReplicas: &tc.minReplicas, MaxReplicas: tc.maxReplicas}

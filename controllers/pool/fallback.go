@@ -32,7 +32,7 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, state 
 		return nil
 	}
 	// A revision that has failed a job has started, even if such jobs keep crashing it.
-	started := len(s.servedUpdated()) > 0 || s.canary.failed != ""
+	started := len(s.servedUpdated()) > 0 || s.canary.failedAny || len(s.canary.failing) > 0
 	fallback := o.pool.Status.Fallback
 	if !fallback.RetryTime.IsZero() && (o.revisionChanged() || started || o.retryDue(fallback)) {
 		fallback = v1alpha1.RevisionFallback{}
