@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -63,7 +64,7 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 		}
 	}
 	for _, object := range p.objects {
-		wrote, err := o.ownership.Ensure(ctx, object)
+		wrote, err := r.ensureChild(ctx, o, object)
 		if err != nil {
 			a.obstacle = children.Obstacle(networkpolicy.RefusalReason(object, err), err)
 			return a, err
@@ -99,6 +100,34 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 		return a, err
 	}
 	return a, nil
+}
+
+// ensureChild writes one of the flow's objects. If a policy denies the overlap of its two Services,
+// either of which may be the denied one, the intake Service gives up the workers' port.
+func (r *Reconciler) ensureChild(ctx context.Context, o *observation, desired client.Object) (bool, error) {
+	wrote, denial := o.ownership.Ensure(ctx, desired)
+	service, isService := desired.(*corev1.Service)
+	// Only the message tells Gatekeeper's policy of unique selectors from other denials.
+	if !isService || denial == nil || !strings.Contains(denial.Error(), "same selector") {
+		return wrote, denial
+	}
+	key := client.ObjectKey{Namespace: o.flow.Namespace, Name: runtimeconfig.IntakeName(o.flow.Name)}
+	r.Recorder.Eventf(o.flow, nil, corev1.EventTypeWarning, "WorkersPortDenied", "Reconciling",
+		"A policy denies the workers' port on Service %s, so workers wait for DNS when all producers move", key.Name)
+	if service.Name == key.Name {
+		children.DenyWorkersPort(service, denial)
+	}
+	intake := &corev1.Service{}
+	err := r.Client.Get(ctx, key, intake)
+	if err == nil && o.ownership.Includes(intake) {
+		before := client.MergeFrom(intake.DeepCopy())
+		children.DenyWorkersPort(intake, denial)
+		err = r.Client.Patch(ctx, intake, before)
+	}
+	if client.IgnoreNotFound(err) != nil {
+		return false, fmt.Errorf("removing the workers' port from Service %s: %w", key.Name, err)
+	}
+	return o.ownership.Ensure(ctx, desired)
 }
 
 // growClaim asks for the volume size of the spec. The problem is the API server's refusal.

@@ -9,6 +9,7 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/operator/usermetadata"
@@ -101,6 +102,12 @@ func overlay(observed, desired map[string]string) (map[string]string, bool) {
 
 // annotationPortDenied records a policy's denial, so that later reconciles do not repeat the request.
 const annotationPortDenied = "workpulling.dev/workers-port-denied"
+
+// DenyWorkersPort takes the workers' port out of service until a user removes the annotation.
+func DenyWorkersPort(service *corev1.Service, denial error) {
+	metav1.SetMetaDataAnnotation(&service.ObjectMeta, annotationPortDenied, denial.Error())
+	service.Spec.Ports = portsFor(service, service.Spec.Ports)
+}
 
 // portsFor leaves the workers' port out of a Service that is exposed outside the cluster, or was denied it.
 func portsFor(service *corev1.Service, ports []corev1.ServicePort) []corev1.ServicePort {

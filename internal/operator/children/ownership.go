@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -14,10 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
-	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 // ErrStale means that an adoption was based on an outdated read and should be tried again.
@@ -190,36 +187,7 @@ func (o *Ownership) Ensure(ctx context.Context, desired client.Object) (bool, er
 	}
 	desired.SetOwnerReferences(o.References())
 	claim := func(observed client.Object) (bool, error) { return o.Includes(observed), o.Adopt(ctx, observed) }
-	wrote, err := o.keeper.ensure(ctx, desired, claim)
-	service, isService := desired.(*corev1.Service)
-	// Only the message tells Gatekeeper's policy of unique selectors from other denials.
-	if !isService || err == nil || !strings.Contains(err.Error(), "same selector") {
-		return wrote, err
-	}
-	if err := o.dropWorkersPort(ctx, service, err); err != nil {
-		return false, err
-	}
 	return o.keeper.ensure(ctx, desired, claim)
-}
-
-// dropWorkersPort ends the overlap of a flow's two Services, either of which may be the denied one.
-func (o *Ownership) dropWorkersPort(ctx context.Context, denied *corev1.Service, denial error) error {
-	key := client.ObjectKey{Namespace: denied.Namespace, Name: runtimeconfig.IntakeName(o.owner.GetName())}
-	log.FromContext(ctx).Error(denial, "leaving the workers' port out of the intake Service; workers will wait for DNS when all producers move")
-	drop := func(service *corev1.Service) {
-		metav1.SetMetaDataAnnotation(&service.ObjectMeta, annotationPortDenied, denial.Error())
-		service.Spec.Ports = portsFor(service, service.Spec.Ports)
-	}
-	if denied.Name == key.Name {
-		drop(denied)
-	}
-	intake := &corev1.Service{}
-	if err := o.keeper.Client.Get(ctx, key, intake); err != nil || !o.Includes(intake) {
-		return client.IgnoreNotFound(err)
-	}
-	before := client.MergeFrom(intake.DeepCopy())
-	drop(intake)
-	return o.keeper.Client.Patch(ctx, intake, before)
 }
 
 // Remove is Keeper.Remove for any object that Includes accepts.
