@@ -6,6 +6,7 @@ import (
 	"go/version"
 	"io"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -17,7 +18,8 @@ import (
 
 // The test reads the archive of `make images`, so that CI need not build the image again.
 func TestSidecarImageStaysSmall(t *testing.T) {
-	const maxBytes, measuredWith = 20_500_000, "go1.26"
+	const maxBytes = 20_500_000
+	measuredWith := "go" + string(regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindSubmatch(must(os.ReadFile("../../go.mod")))[1])
 	if version.Lang(runtime.Version()) != measuredWith {
 		t.Skipf("the limit is for %s, and each Go has its own library and gzip", measuredWith)
 	}
