@@ -3,17 +3,14 @@ package podbuilder
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
-	"fmt"
-	"hash/fnv"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/rand"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/spechash"
 )
 
 // Revision is what the user asks a worker to be: the template, the flows and the command. Nothing else is in it.
@@ -35,15 +32,15 @@ func RevisionOf(pool *v1alpha1.WorkerPool) Revision {
 }
 
 // WorkerRevision identifies what pool asks a worker to be.
-func WorkerRevision(pool *v1alpha1.WorkerPool) (string, error) { return revision(RevisionOf(pool)) }
+func WorkerRevision(pool *v1alpha1.WorkerPool) (string, error) { return spechash.Of(RevisionOf(pool)) }
 
 // SameRevision says whether two revisions, in JSON, ask for the same: what has the same hash may still be something else.
 func SameRevision(a, b []byte) (bool, error) {
-	one, err := canonicalJSON(a)
+	one, err := spechash.CanonicalJSON(a)
 	if err != nil {
 		return false, err
 	}
-	other, err := canonicalJSON(b)
+	other, err := spechash.CanonicalJSON(b)
 	if err != nil {
 		return false, err
 	}
@@ -63,7 +60,7 @@ func History(pool *v1alpha1.WorkerPool, all []appsv1.ControllerRevision) []appsv
 // An adopted queue is part of it, because an older runtime cannot open one and must be replaced.
 func ProducerRevision(flow *v1alpha1.WorkPullingFlow) (string, error) {
 	database := flow.Spec.Queue.PostgreSQL
-	return revision(struct {
+	return spechash.Of(struct {
 		Template *corev1.PodTemplateSpec   `json:"template"`
 		Secret   string                    `json:"secret,omitempty"`
 		Queue    string                    `json:"queue,omitempty"`
@@ -73,56 +70,7 @@ func ProducerRevision(flow *v1alpha1.WorkPullingFlow) (string, error) {
 }
 
 // Revision identifies the runtime part of a pod.
-func (r Runtime) Revision() (string, error) { return revision(r) }
+func (r Runtime) Revision() (string, error) { return spechash.Of(r) }
 
 // TemplateHash identifies a built template in every detail.
-func TemplateHash(template *corev1.PodTemplateSpec) (string, error) { return revision(template) }
-
-// revision hashes the canonical JSON of v.
-func revision(v any) (string, error) {
-	raw, err := json.Marshal(v)
-	if err != nil {
-		return "", fmt.Errorf("encoding for a revision: %w", err)
-	}
-	canonical, err := canonicalJSON(raw)
-	if err != nil {
-		return "", err
-	}
-	sum := fnv.New32a()
-	sum.Write(canonical)
-	return rand.SafeEncodeString(fmt.Sprint(sum.Sum32())), nil
-}
-
-// canonicalJSON sorts the keys and leaves nulls and empty objects out, so that a field added to the core API by a newer operator does not
-// change the hash of an old template.
-func canonicalJSON(raw []byte) ([]byte, error) {
-	var tree any
-	if err := json.Unmarshal(raw, &tree); err != nil {
-		return nil, fmt.Errorf("decoding for a revision: %w", err)
-	}
-	canonical, err := json.Marshal(prune(tree))
-	if err != nil {
-		return nil, fmt.Errorf("encoding for a revision: %w", err)
-	}
-	return canonical, nil
-}
-
-// prune removes nulls and empty maps below v. Members of lists stay, for their place has a meaning.
-func prune(v any) any {
-	switch node := v.(type) {
-	case map[string]any:
-		for key, child := range node {
-			child = prune(child)
-			if inner, isMap := child.(map[string]any); child == nil || isMap && len(inner) == 0 {
-				delete(node, key)
-				continue
-			}
-			node[key] = child
-		}
-	case []any:
-		for i := range node {
-			node[i] = prune(node[i])
-		}
-	}
-	return v
-}
+func TemplateHash(template *corev1.PodTemplateSpec) (string, error) { return spechash.Of(template) }

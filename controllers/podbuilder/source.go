@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/spechash"
 	"github.com/workpulling/workpulling/internal/operator/mesh"
 	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -57,7 +58,7 @@ func (b Builder) SourceDeployment(source *v1alpha1.JobSource) (*appsv1.Deploymen
 // sourceRevision identifies the settings that only a new pod can take. The account's metadata is
 // among them, because workload identity is injected when a pod is created.
 func sourceRevision(spec *v1alpha1.JobSourceSpec) (string, error) {
-	return revision(v1alpha1.JobSourceSpec{
+	return spechash.Of(v1alpha1.JobSourceSpec{
 		Flow: spec.Flow, Template: spec.Template, ServiceAccountMetadata: spec.ServiceAccountMetadata,
 		CredentialsSecretRef: spec.CredentialsSecretRef, CASecretRef: spec.CASecretRef,
 		ClientCertificateSecretRef: spec.ClientCertificateSecretRef,

@@ -45,9 +45,9 @@ func TestPlanForNodesThatAreRemoved(t *testing.T) {
 }
 
 func TestALostWorkerIsDeletedEarlyOnlyForItsQuota(t *testing.T) {
-	for quotaFull, want := range map[bool][]string{false: nil, true: {"Expire a"}} {
+	for atPodLimit, want := range map[bool][]string{false: nil, true: {"Expire a"}} {
 		s := snapshotOf(1, make1("a").drainsForNode().displaced().unreachable())
-		s.quotaFull, s.Workers[0].lost, s.Workers[0].calls.failures = quotaFull, true, unreachableAfter
+		s.atPodLimit, s.Workers[0].lost, s.Workers[0].calls.failures = atPodLimit, true, unreachableAfter
 		if diff := cmp.Diff(want, steps(MakePlan(s))); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}

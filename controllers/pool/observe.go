@@ -1,24 +1,17 @@
 package pool
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	grpcstatus "google.golang.org/grpc/status"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -29,12 +22,7 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/operator/conditions"
 	"github.com/workpulling/workpulling/internal/operator/features"
-	"github.com/workpulling/workpulling/internal/operator/panics"
-	"github.com/workpulling/workpulling/internal/operator/workercontrol"
-	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/scaling/replacement"
-	"github.com/workpulling/workpulling/runtime/protocol"
-	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 // maxConcurrentCalls bounds the concurrent calls of one reconcile to workers or the API server.
@@ -177,115 +165,6 @@ func (r *Reconciler) observeNamespace(ctx context.Context, o *observation) (err 
 	return nil
 }
 
-// podsOf lists the pods that isWorker accepts, whatever their labels say now.
-func (r *Reconciler) podsOf(ctx context.Context, pool *v1alpha1.WorkerPool, isWorker func(*corev1.Pod) bool, state *poolState) ([]corev1.Pod, error) {
-	var list corev1.PodList
-	if err := r.listWorkers(ctx, pool, state, &list); err != nil {
-		return nil, fmt.Errorf("listing the workers: %w", err)
-	}
-	pods := slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return !isWorker(&p) })
-	seen := map[types.UID]string{}
-	for i := range pods {
-		if pods[i].DeletionTimestamp == nil {
-			seen[pods[i].UID] = pods[i].Name
-		}
-	}
-	for uid, name := range state.knownPods {
-		if _, found := seen[uid]; found || slices.ContainsFunc(pods, func(p corev1.Pod) bool { return p.UID == uid }) {
-			continue
-		}
-		// It is gone, or it has lost the label that the cache selects by.
-		var pod corev1.Pod
-		err := r.Live.Get(ctx, types.NamespacedName{Namespace: pool.Namespace, Name: name}, &pod)
-		if client.IgnoreNotFound(err) != nil {
-			return nil, fmt.Errorf("looking for worker %s: %w", name, err)
-		}
-		if err == nil && pod.UID == uid && isWorker(&pod) && pod.DeletionTimestamp == nil && !podhealth.IsTerminal(&pod) {
-			pods = append(pods, pod)
-			seen[uid] = name
-		}
-	}
-	state.retain(seen)
-	slices.SortFunc(pods, func(a, b corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
-	return pods, nil
-}
-
-// noCacheWait reads the cache immediately. A list would otherwise wait until the cache has seen all of
-// this process's writes of that kind, including those for other pools.
-const noCacheWait = client.DisableReadYourWritesConsistency
-
-// listWorkers lists the pool's pods from the cache, once it shows this pool's earlier writes. If the
-// cache is not trusted, it lists them by label from the API server. It then adds the cached pods to
-// knownPods, so that podsOf finds those that have lost their labels.
-func (r *Reconciler) listWorkers(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState, list *corev1.PodList) error {
-	if state.cacheTrusted {
-		if err := r.awaitWrites(ctx, pool.Namespace, state); err != nil {
-			return err
-		}
-	}
-	if state.cacheTrusted {
-		return r.listCached(ctx, pool, list)
-	}
-	var seen corev1.PodList
-	if err := r.listCached(ctx, pool, &seen); err != nil {
-		return err
-	}
-	for i := range seen.Items {
-		state.knownPods[seen.Items[i].UID] = seen.Items[i].Name
-	}
-	state.expectations.clear()
-	return r.Live.List(ctx, list, client.InNamespace(pool.Namespace),
-		client.MatchingLabels{v1alpha1.LabelRole: v1alpha1.RoleWorker, v1alpha1.LabelPool: pool.Name})
-}
-
-// listCached lists the pods that the pool controls, and those of its name without a controller.
-func (r *Reconciler) listCached(ctx context.Context, pool *v1alpha1.WorkerPool, list *corev1.PodList) error {
-	var uncontrolled corev1.PodList
-	in := client.InNamespace(pool.Namespace)
-	if err := r.Client.List(ctx, &uncontrolled, in, client.MatchingFields{IndexController: uncontrolledKey(pool.Name)}, noCacheWait); err != nil {
-		return err
-	}
-	if err := r.Client.List(ctx, list, in, client.MatchingFields{IndexController: string(pool.UID)}, noCacheWait); err != nil {
-		return err
-	}
-	for _, pod := range uncontrolled.Items {
-		if !slices.ContainsFunc(list.Items, func(p corev1.Pod) bool { return p.UID == pod.UID }) {
-			list.Items = append(list.Items, pod)
-		}
-	}
-	return nil
-}
-
-// awaitWrites waits until the cache has seen the pool's last pod writes. A Get waits only for the
-// writes of that pod. With several watched namespaces it can return too early, because a later write
-// in any of them satisfies it. So the result is checked: a stale pod clears cacheTrusted, and a
-// missing one is added to knownPods for podsOf to look up.
-func (r *Reconciler) awaitWrites(ctx context.Context, namespace string, state *poolState) error {
-	for name, wrote := range state.expectations.pods {
-		var pod corev1.Pod
-		switch err := r.Client.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, &pod, client.UnsafeDisableDeepCopy); {
-		case apierrors.IsNotFound(err):
-			if wrote.deleted {
-				delete(state.knownPods, wrote.uid)
-			} else if wrote.uid != "" {
-				state.knownPods[wrote.uid] = name
-			}
-		case err != nil:
-			return fmt.Errorf("waiting for the cache to see worker %s: %w", name, err)
-		case wrote.uid == pod.UID && (olderVersion(pod.ResourceVersion, wrote.version) || wrote.deleted && pod.DeletionTimestamp == nil):
-			state.cacheTrusted = false
-		}
-	}
-	state.expectations.clear()
-	return nil
-}
-
-// olderVersion says whether one version of a pod is known to come before another.
-func olderVersion(version, than string) bool {
-	order, err := resourceversion.CompareResourceVersion(version, than)
-	return err == nil && order < 0
-}
-
 func (r *Reconciler) snapshot(pool *v1alpha1.WorkerPool, pods []corev1.Pod, state *poolState) (Snapshot, error) {
 	revision, err := podbuilder.WorkerRevision(pool)
 	if err != nil {
@@ -364,85 +243,6 @@ func resolveRolloutLimits(update v1alpha1.UpdateSpec, desired int) (surge, unava
 		unavailable = 1
 	}
 	return surge, unavailable, nil
-}
-
-// observeWork queries the workers that the plan depends on and those that may be cordoned. If the
-// cache is not trusted, or no producer can say who is idle, it queries all of them.
-func (r *Reconciler) observeWork(ctx context.Context, o *observation, state *poolState) {
-	selected := o.snapshot.Workers
-	if state.cacheTrusted && !o.snapshot.releaseDue {
-		busy, _ := o.busyWorkers()
-		selected = slices.Concat(workersToQuery(o.snapshot, busy), state.cordons.due(selected, o.now), o.idleBehindReleasedProducer())
-	}
-	r.queryWorkers(ctx, o, state, selected)
-	if plan := MakePlan(o.snapshot); plan.startsDrain() {
-		// Another worker may be idle, and would then leave instead.
-		r.queryWorkers(ctx, o, state, filter(o.snapshot.Workers, func(w Worker) bool { return !w.queried }))
-	}
-	state.drains = o.observeDrains()
-	o.probeRequeue = state.reach.probe(ctx, o, r.Control)
-	state.cacheTrusted, state.cordons = true, state.cordons.updated(o.snapshot.Workers, o.now)
-	for i, w := range o.snapshot.Workers {
-		o.snapshot.Workers[i].Restarting = state.cordons.restarting(w, o.now)
-	}
-}
-
-// queryWorkers sets Work for the selected workers. It leaves suspected ones to the probes.
-func (r *Reconciler) queryWorkers(ctx context.Context, o *observation, state *poolState, selected []Worker) {
-	wanted := map[string]bool{}
-	for _, w := range selected {
-		wanted[w.UID] = true
-	}
-	var timedOut atomic.Bool // a large pool must not cost one timeout after another
-	var group panics.Group
-	group.SetLimit(maxConcurrentCalls)
-	for i := range o.snapshot.Workers {
-		w := &o.snapshot.Workers[i]
-		if !w.queryable() || !wanted[w.UID] {
-			continue
-		}
-		w.queried = true
-		if state.reach.suspected(w.UID) {
-			continue
-		}
-		group.Go(func() error {
-			if timedOut.Load() {
-				state.reach.suspect(w.UID)
-				return nil
-			}
-			status, err := r.Control.Status(ctx, controlTarget(o.pool, w))
-			state.reach.record(w.UID, o.now, err)
-			if err == nil {
-				w.Work, w.configHash = workOf(status), status.GetConfigHash()
-				w.replace = cmp.Or(w.replace, reportedCauses[protocol.ReplaceCause(status.GetReplace())])
-			} else if grpcstatus.Code(err) == codes.DeadlineExceeded {
-				timedOut.Store(true)
-			}
-			return nil
-		})
-	}
-	// The functions return no error: a worker that does not answer is busy.
-	_ = group.Wait()
-}
-
-func controlTarget(pool *v1alpha1.WorkerPool, w *Worker) workercontrol.Target {
-	return podTarget(pool.Name, w.pod)
-}
-
-func podTarget(pool string, pod *corev1.Pod) workercontrol.Target {
-	return workercontrol.Target{Namespace: pod.Namespace, PodUID: string(pod.UID), PodIP: pod.Status.PodIP, Host: runtimeconfig.WorkerHost(pool, pod.Namespace)}
-}
-
-func workOf(status *protocolv1.WorkerStatus) *Work {
-	return &Work{
-		// Unsettled should include running and buffered jobs. The maximum guards against taking a sidecar
-		// that counts differently for idle.
-		InFlight: int(max(status.Unsettled, status.Running+status.Buffered)),
-		Running:  int(status.Running),
-		Idle:     time.Duration(status.IdleSeconds) * time.Second,
-		Cordoned: status.Cordoned, Draining: status.Draining, Drained: status.Drained,
-		extended: status.ExtendedJob,
-	}
 }
 
 func (r *Reconciler) autoscalersOf(ctx context.Context, pool *v1alpha1.WorkerPool) ([]autoscalingv2.HorizontalPodAutoscaler, error) {

@@ -16,7 +16,7 @@ func planLeaving(s Snapshot, p *Plan, undrained []Worker) {
 			p.add(Delete, w, "it never held a job")
 		case w.Work != nil && (w.Work.Drained || w.Work.Cordoned && w.Work.InFlight == 0):
 			p.add(Delete, w, "it is drained")
-		case w.lost && s.quotaFull:
+		case w.lost && s.atPodLimit:
 			p.add(Expire, w, "its node is lost, and its successor needs its quota")
 		case w.lost && w.drainsForNode && !s.overdue(w):
 			// A deletion would free nothing, and the node may return before the successor is ready.

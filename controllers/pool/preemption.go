@@ -2,9 +2,7 @@ package pool
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
-	"hash/fnv"
 	"slices"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
+	"github.com/workpulling/workpulling/internal/kube/spechash"
 )
 
 // emptyLimitTime is how long a preemption may leave a pool without any worker. Kept for longer, that
@@ -49,7 +48,7 @@ func (o *observation) observePreemption(remembered *v1alpha1.ProducerPreemption)
 	}
 	*remembered = o.preemption
 	s.podLimit = o.preemption.MaxPods
-	s.quotaFull = s.quotaFull || o.preemptionProblem().Found()
+	s.atPodLimit = s.atPodLimit || o.preemptionProblem().Found()
 	return nil
 }
 
@@ -62,17 +61,17 @@ func (s Snapshot) preempts(pod corev1.Pod) bool {
 
 // specHash identifies the specs of the pool and a flow, without the replicas that an autoscaler writes.
 func (o *observation) specHash(flow observedFlow) (string, error) {
-	spec, sum := o.pool.Spec, fnv.New64a()
+	specs := struct {
+		Pool v1alpha1.WorkerPoolSpec
+		Flow metav1.ObjectMeta
+	}{Pool: o.pool.Spec}
 	if o.autoscaled() {
-		spec.Replicas = nil
+		specs.Pool.Replicas = nil
 	}
 	if flow.flow != nil {
-		fmt.Fprint(sum, flow.flow.UID, flow.flow.Generation)
+		specs.Flow = metav1.ObjectMeta{UID: flow.flow.UID, Generation: flow.flow.Generation}
 	}
-	if err := json.NewEncoder(sum).Encode(spec); err != nil {
-		return "", fmt.Errorf("encoding the spec: %w", err)
-	}
-	return fmt.Sprintf("%x", sum.Sum64()), nil
+	return spechash.Of(specs)
 }
 
 // withinPodLimit returns how many of n new pods podLimit allows. Pods that leave still hold their room.

@@ -205,7 +205,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		state.refusal = flowstate.Problem{}
 	}
 	// The replacement of a pod that has freed its quota need not wait out the back-off.
-	freed := o.snapshot.quotaFull && len(o.snapshot.Workers) < state.podCount
+	freed := o.snapshot.atPodLimit && len(o.snapshot.Workers) < state.podCount
 	state.podCount, out.requeue = len(o.snapshot.Workers), out.requeue || freed
 	if o.healthy() || freed {
 		r.BackOff.DeleteEntry(string(pool.UID))

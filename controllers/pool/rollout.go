@@ -25,7 +25,7 @@ func (o *observation) observeRoom(state *poolState) {
 		s.Workers[i].unplaced = w.Terminal || overdue || w.lost || podhealth.Diagnose(w.pod).Reason == v1alpha1.ReasonUnschedulable
 		s.Workers[i].startFailed = o.startFailureOf(w).Found()
 	}
-	s.quotaFull = state.refusal.Reason == v1alpha1.ReasonQuotaExceeded
+	s.atPodLimit = state.refusal.Reason == v1alpha1.ReasonQuotaExceeded
 	// A surge of 1 keeps maxUnavailable from being raised to 1. snapshot has checked the error.
 	_, unavailable, _ := resolveRolloutLimits(v1alpha1.UpdateSpec{MaxSurge: ptr.To(intstr.FromInt32(1)), MaxUnavailable: o.pool.Spec.Update.MaxUnavailable}, s.Desired)
 	s.mayMakeRoom = unavailable > 0

@@ -52,8 +52,8 @@ type Snapshot struct {
 	maxReplicas int
 	// fallingBack means that PausedAt is lastGood, because the newest revision fails to start or fails its jobs.
 	fallingBack bool
-	// quotaFull means that a ResourceQuota refused the last pod, or that podLimit refuses the next.
-	quotaFull bool
+	// atPodLimit means that a ResourceQuota refused the last pod, or that podLimit refuses the next.
+	atPodLimit bool
 	// podLimit is status.preemption.maxPods, or nil.
 	podLimit *int32
 	// givesWayTo names a flow whose producer needs room. releaseDue means that an idle worker must make some.
@@ -193,7 +193,7 @@ func (s Snapshot) unwanted(w Worker) bool {
 // awaitsRoom reports whether new workers lack a node or quota, while none is starting and no
 // leaving worker is about to free any.
 func (s Snapshot) awaitsRoom() bool {
-	lacking := s.quotaFull
+	lacking := s.atPodLimit
 	for _, w := range s.Workers {
 		if placed(w) && (!w.live() || !w.Ready && !s.outdated(w)) {
 			return false

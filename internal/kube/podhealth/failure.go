@@ -131,11 +131,9 @@ func disruption(pod *corev1.Pod) flowstate.Problem {
 		return problem(v1alpha1.ReasonPodEvicted, "evicted by "+kubelet, status.Message,
 			"raise the template's requests and limits to what a job uses, or free that resource on the node")
 	}
-	for _, c := range pod.Status.Conditions {
-		// The condition is set before the deletion, which may never follow.
-		if c.Type != corev1.DisruptionTarget || c.Status != corev1.ConditionTrue || pod.DeletionTimestamp == nil && !IsTerminal(pod) {
-			continue
-		}
+	// The condition is set before the deletion, which may never follow.
+	ending := pod.DeletionTimestamp != nil || IsTerminal(pod)
+	if c := condition(pod, corev1.DisruptionTarget); ending && c.Status == corev1.ConditionTrue {
 		if c.Reason == corev1.PodReasonPreemptionByScheduler {
 			return problem(v1alpha1.ReasonPodEvicted, "preempted", c.Message, "give the template a higher priorityClassName, or add nodes")
 		}

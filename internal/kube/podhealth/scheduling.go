@@ -24,11 +24,9 @@ func unschedulable(pod *corev1.Pod) flowstate.Problem {
 			fmt.Sprintf("pod %s is held by scheduling gate %s", pod.Name, strings.Join(gates, " and ")),
 			"check the controller that removes the gate, such as Kueue and its quota")
 	}
-	for _, c := range pod.Status.Conditions {
-		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable {
-			return flowstate.New(v1alpha1.ReasonUnschedulable, fmt.Sprintf("pod %s fits on no node: %s", pod.Name, c.Message),
-				"add a node, or lower the pod's requests and constraints")
-		}
+	if c := condition(pod, corev1.PodScheduled); c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable {
+		return flowstate.New(v1alpha1.ReasonUnschedulable, fmt.Sprintf("pod %s fits on no node: %s", pod.Name, c.Message),
+			"add a node, or lower the pod's requests and constraints")
 	}
 	return flowstate.Problem{}
 }
