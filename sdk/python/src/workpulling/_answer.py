@@ -15,6 +15,8 @@ from ._job import Job, log
 Dump = Callable[[object], object]
 """Converts a result before it is encoded."""
 
+REPLACE_WORKER = (b"workpulling-replace-worker", b"true")
+
 _STORED_BYTES = 1024  # of a failure's body
 _MESSAGE_BYTES = 500
 _FRAME_BYTES = 300
@@ -29,6 +31,15 @@ class Answer(NamedTuple):
     content_type: str = _codec.TEXT
     error: BaseException | None = None
     headers: tuple[tuple[bytes, bytes], ...] = ()
+
+
+def answer_unless_job(method: str, headers: dict[str, str], local: bool) -> Answer | None:
+    """Answers a probe or a stray request, and returns None for a job from the sidecar."""
+    if not local or "forwarded" in headers or "x-forwarded-for" in headers:
+        return Answer(403, b"this route takes jobs only from the sidecar in its pod")
+    if method != "POST" or "ce-workpullingmessageid" not in headers or "workpulling-job-url" not in headers:
+        return Answer(200 if method == "GET" else 400, b"this is a worker; submit jobs to its flow")
+    return None
 
 
 def answer_of(job: Job, value: object, dump: Dump | None, attempts: int | None) -> Answer:

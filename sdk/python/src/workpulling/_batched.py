@@ -150,6 +150,7 @@ def batched_worker(
                 return await caller(bind(payloads, jobs), None)
 
         batched = Worker(handler, Route(decode, _Collector(invoke, max_size, max_wait).process), startup)
+        batched._batched = True
         batched._reporting_scopes = {}  # later calls would inherit those of the job that has started the collector
         return batched
 

@@ -43,6 +43,15 @@ def uses_django() -> bool:
     return hasattr(sys.modules["django.db"], "connections") and sys.modules["django.conf"].settings.configured
 
 
+def close_django_connections() -> None:
+    """Closes the database connections and pools that forked processes would share."""
+    if uses_django():
+        for connection in sys.modules["django.db"].connections.all():
+            connection.close()
+            if hasattr(connection, "close_pool"):
+                connection.close_pool()
+
+
 def _close_stale_connections(in_use: bool = False) -> None:
     """Checks the connections of this thread. If other jobs use them, it closes only what is broken."""
     django = sys.modules["django"]

@@ -136,7 +136,7 @@ class Job:
     def replace_worker(self) -> None:
         """Asks for a fresh worker in place of this one, once the handler has returned or raised.
 
-        In a batched call, one job is enough.
+        In a batched call, one job is enough. With processes=True, only the job's process is replaced.
         """
         self._replaces_worker = True
 

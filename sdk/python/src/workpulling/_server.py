@@ -15,10 +15,12 @@ import uvicorn
 from ._process import restore_signals_in_children, threads
 
 # SIGTERM arrives after the drain, so a job that still runs has had its time.
-_JOB_SECONDS = 3
+JOB_SECONDS = 3
 _CLEANUP_SECONDS = 2
 # A job's attributes have up to 16 KiB, which the sidecar's percent-encoding can triple.
-_MAX_HEADER_BYTES = 64 << 10
+MAX_HEADER_BYTES = 64 << 10
+# After a handler has held the GIL, an overdue timer would close a connection on which the next job has arrived.
+_KEEP_ALIVE_SECONDS = 365 * 86400
 
 
 class _Server(uvicorn.Server):
@@ -28,13 +30,13 @@ class _Server(uvicorn.Server):
         if self.should_exit:
             return
         # This watchdog needs no GIL, and prints where each thread hangs.
-        faulthandler.dump_traceback_later(_JOB_SECONDS + _CLEANUP_SECONDS, exit=True, file=2)
+        faulthandler.dump_traceback_later(JOB_SECONDS + _CLEANUP_SECONDS, exit=True, file=2)
         self.should_exit = self.signalled = True
         if not self.started:  # interrupts the start-up hook
             sys.exit()
 
 
-def _exit_after_main_thread() -> None:
+def exit_after_main_thread() -> None:
     """Python would wait for any thread that the start-up hook has left."""
     threading.main_thread().join()
     time.sleep(_CLEANUP_SECONDS)
@@ -54,16 +56,17 @@ def server_config(app: Callable[..., object], port: int, **options: Any) -> uvic
         ws="none",
         workers=1,  # whatever WEB_CONCURRENCY says
         log_level="warning",
+        timeout_keep_alive=_KEEP_ALIVE_SECONDS,
         access_log=False,
         proxy_headers=False,
         server_header=False,
-        h11_max_incomplete_event_size=_MAX_HEADER_BYTES,
+        h11_max_incomplete_event_size=MAX_HEADER_BYTES,
         **options,
     )
 
 
 def serve(app: Callable[..., object], start: Callable[[], None], port: int, is_async: bool) -> None:
-    server = _Server(server_config(app, port, lifespan="on", timeout_graceful_shutdown=_JOB_SECONDS))
+    server = _Server(server_config(app, port, lifespan="on", timeout_graceful_shutdown=JOB_SECONDS))
     restore_signals_in_children()
     if threading.current_thread() is threading.main_thread():
         for number in (signal.SIGTERM, signal.SIGINT):  # process 1 of a container ignores a signal without a handler
@@ -83,4 +86,4 @@ def serve(app: Callable[..., object], start: Callable[[], None], port: int, is_a
         raise
     finally:
         if not server.started:
-            threading.Thread(target=_exit_after_main_thread, daemon=True).start()
+            threading.Thread(target=exit_after_main_thread, daemon=True).start()

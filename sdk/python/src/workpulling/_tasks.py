@@ -251,7 +251,8 @@ class App(_Service):
     ) -> Any:
         """Makes a task of a plain or async function. name is the function's by default.
 
-        attempts lowers the flow's limit for this task, and timeout the seconds that the pool gives an attempt.
+        attempts lowers the flow's limit for this task, and timeout replaces the seconds that the pool gives an attempt.
+        A node drain does not wait for a timeout above the pool's.
         backoff is the first and the longest pause before a retry, in seconds.
         """
         limits = limits_of(attempts, timeout, backoff)

@@ -5,15 +5,16 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
+import sys
 import traceback
 from collections.abc import AsyncIterator, Awaitable, Callable, MutableMapping
 from typing import Any, NamedTuple, overload
 
 from . import _codec
-from ._answer import Answer, Dump, answer_of
+from ._answer import REPLACE_WORKER, Answer, Dump, answer_of, answer_unless_job
 from ._errors import Cancelled
 from ._hooks import Around, caller_of
-from ._job import Job, running
+from ._job import Job, log, running
 from ._limits import Limits, LimitSender
 from ._logs import prepare_output
 from ._process import call, finish_imports, restore_signals_in_children, warn_of_blocked_loop
@@ -47,6 +48,7 @@ class _Service(abc.ABC):
 
     def __init__(self, startup: Startup | None) -> None:
         self._startup = startup
+        self._batched = False
         self._reporting_scopes = REPORTING
         self._limit_sender = LimitSender()
         self._started = False
@@ -58,18 +60,31 @@ class _Service(abc.ABC):
     def _route(self, job: Job) -> Route:
         """Raises the outcome of a job that it has no handler for."""
 
-    def run(self, port: int | None = None) -> None:
-        """Serves jobs on loopback until SIGTERM. The port is that in PORT, or 8080."""
+    def run(self, port: int | None = None, *, processes: bool = False) -> None:
+        """Serves jobs on loopback until SIGTERM. The port is that in PORT, or 8080.
+
+        With processes, jobs run in forked processes, so one that hangs or crashes does not harm the others. Each
+        process runs startup, and then one job at a time. Other systems than Linux use threads, with a warning.
+        """
         from ._server import default_port, serve  # clients need not load Uvicorn
 
-        def start() -> None:
-            prepare_output()
-            if self._startup is not None and not inspect.iscoroutinefunction(self._startup):
-                pending = self._startup()
-                self._startup = (lambda: pending) if inspect.isawaitable(pending) else None
-            self._variables = dict(contextvars.copy_context())
+        if processes and self._batched:
+            raise ValueError("the jobs of a batched call share one process; run it without processes=True")
+        prepare_output()
+        if processes and sys.platform == "linux":
+            from ._supervisor import Supervisor
 
-        serve(self, start, port or default_port(), all(self._async_handlers))
+            return Supervisor(self).serve(port or default_port())
+        if processes:
+            log.warning("processes=True needs Linux, so jobs run on threads; to isolate them, use a container")
+        serve(self, self._start_plain, port or default_port(), all(self._async_handlers))
+
+    def _start_plain(self) -> None:
+        """Runs a plain startup hook on this thread, before there is an event loop."""
+        if self._startup is not None and not inspect.iscoroutinefunction(self._startup):
+            pending = self._startup()
+            self._startup = (lambda: pending) if inspect.isawaitable(pending) else None
+        self._variables = dict(contextvars.copy_context())
 
     @property
     def endpoint(self) -> Any:
@@ -108,17 +123,10 @@ class _Service(abc.ABC):
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
         # An app's own port may be public, and a job makes the worker send requests to the job's URL.
         local = (scope.get("client") or ("",))[0] in _SIDECAR_ADDRESSES
-        if not local or "forwarded" in headers or "x-forwarded-for" in headers:
-            answer = Answer(403, b"this route takes jobs only from the sidecar in its pod")
-        elif (
-            scope["method"] != "POST"
-            or "ce-workpullingmessageid" not in headers
-            or "workpulling-job-url" not in headers
-        ):
-            answer = Answer(200 if scope["method"] == "GET" else 400, b"this is a worker; submit jobs to its flow")
-        elif (body := await _read_body(receive)) is None:
-            return None
-        else:
+        answer = answer_unless_job(scope["method"], headers, local)
+        if answer is None:
+            if (body := await _read_body(receive)) is None:
+                return None
             prepare_output()  # an app that mounts the worker need not use its lifespan
             answer = await self._serve_job(body, Job(headers))
 
@@ -156,7 +164,7 @@ class _Service(abc.ABC):
         finally:
             running.set(None)
         if job._replaces_worker:
-            return answer._replace(headers=(*answer.headers, (b"workpulling-replace-worker", b"true")))
+            return answer._replace(headers=(*answer.headers, REPLACE_WORKER))
         return answer
 
     async def _attempt(self, body: bytes, job: Job) -> Answer:

@@ -1,0 +1,115 @@
+"""A child of the supervisor. It runs the startup hook, and then one job at a time."""
+
+import asyncio
+import atexit
+import faulthandler
+import importlib
+import signal
+import socket
+import sys
+from typing import TYPE_CHECKING
+
+from ._answer import REPLACE_WORKER, Answer
+from ._errors import Cancelled
+from ._forking import flush_reports
+from ._job import Job, log, running
+from ._process import restore_signals_in_children, threads
+from ._server import MAX_HEADER_BYTES
+from ._stream import END_OF_HEAD, encode, parse_head
+
+if TYPE_CHECKING:
+    from ._worker import _Service
+
+try:
+    _new_loop = importlib.import_module("uvloop").new_event_loop
+except ImportError:
+    _new_loop = asyncio.new_event_loop
+
+LAST_ANSWER = "x-workpulling-process-exits"
+"""This header tells the supervisor to send no further job. The sidecar ignores it."""
+
+
+class Runner:
+    def __init__(self, service: "_Service", supervisor: socket.socket) -> None:
+        self._service = service
+        self._supervisor = supervisor
+        self._is_async = all(service._async_handlers)
+        self._job: Job | None = None
+        self._exiting = False
+        self._exit_code = 0
+
+    def run(self) -> int:
+        """Returns the exit code."""
+        atexit._clear()  # those functions are the supervisor's, and may delete files that the other children use
+        if not faulthandler.is_enabled():
+            faulthandler.enable(file=2)
+        restore_signals_in_children()
+        self._loop: asyncio.AbstractEventLoop = _new_loop()
+        try:
+            signal.signal(signal.SIGTERM, self._on_sigterm)
+            self._service._start_plain()
+            if self._is_async:
+                self._run_loop()
+            else:
+                threads.lend(self._run_loop)
+        except BaseException as error:
+            self._fail(error)
+        self._exiting = True
+        atexit._run_exitfuncs()
+        flush_reports()
+        return self._exit_code
+
+    def _run_loop(self) -> None:
+        try:
+            self._loop.run_until_complete(self._serve())  # asyncio.run would wait for a task's stuck threads
+        except BaseException as error:
+            self._fail(error)
+
+    def _fail(self, error: BaseException) -> None:
+        if not self._exiting:
+            log.error("a process of the worker has failed", exc_info=error)
+            self._exit_code = 1
+
+    async def _serve(self) -> None:
+        await self._service._start()
+        reader, writer = await asyncio.open_unix_connection(sock=self._supervisor, limit=2 * MAX_HEADER_BYTES)
+        writer.transport.set_write_buffer_limits(0)  # drain then waits for the last byte
+        writer.write(encode(Answer(204)))  # says that this child is ready
+        while not self._exiting:
+            writer.write(encode(await self._run_job(reader)))
+            await writer.drain()
+
+    async def _run_job(self, reader: asyncio.StreamReader) -> Answer:
+        headers, length = parse_head(await reader.readuntil(END_OF_HEAD))
+        body = await reader.readexactly(length)
+        self._job = job = Job(headers)
+        answer = await asyncio.create_task(self._service._serve_job(body, job))  # with its own context variables
+        # An interrupted task may have left locks, threads or subprocesses behind.
+        if job._cancelled or job._replaces_worker:
+            self._exiting = True
+            kept = (field for field in answer.headers if field != REPLACE_WORKER)
+            answer = answer._replace(headers=(*kept, (LAST_ANSWER.encode(), b"true")))
+        self._job = None
+        return answer
+
+    def _on_sigterm(self, *_: object) -> None:
+        if self._exiting:
+            return
+        self._exiting = True
+        job = self._job
+        if job is None:
+            sys.exit()
+        in_plain_task = not self._is_async and running.get() is job
+        if not in_plain_task:
+            self._loop.call_soon_threadsafe(job._cancel)
+        elif not _is_cleaning_up():
+            job._cancelled = True  # Job._cancel takes a lock, which the interrupted code may hold
+            raise Cancelled("the job was cancelled, or the attempt has ended")
+
+
+def _is_cleaning_up() -> bool:
+    """Reports whether the task already handles Cancelled, such as that of a progress report."""
+    error = sys.exception()
+    while error is not None and not isinstance(error, Cancelled):
+        error = error.__context__
+    return error is not None

@@ -1,0 +1,255 @@
+"""The main process of run(processes=True). It passes each job to a free child, and stops those whose attempt is over.
+
+It has no thread and no event loop, and runs no task, so it can fork at any time.
+"""
+
+import collections
+import contextlib
+import dataclasses
+import http.client
+import json
+import math
+import os
+import selectors
+import signal
+import socket
+import sys
+import threading
+import time
+from typing import TYPE_CHECKING, NamedTuple
+from urllib.parse import urlsplit
+
+from . import _guard
+from ._answer import Answer, answer_unless_job
+from ._child import LAST_ANSWER, Runner
+from ._forking import flush_output, prepare_to_fork
+from ._job import Job, log, running
+from ._server import JOB_SECONDS, exit_after_main_thread
+from ._stream import Message, Stream, encode
+
+if TYPE_CHECKING:
+    from ._worker import _Service
+
+_CHECK_SECONDS = 0.5
+_TIMEOUT_GRACE = 2  # the sidecar can restart the whole worker 5 s after a task's timeout
+_CANCEL_GRACE = 10
+_EXIT_GRACE = 5
+_MAX_WAIT_SECONDS = 1  # for a child, because the job's timeout already runs
+_MAX_BACKOFF_SECONDS = 30
+_NO_CHILD = b"the worker has no process ready for the job"
+_DELAY = encode(Answer(503, _NO_CHILD, headers=((b"retry-after", b"1"), (b"workpulling-reason", _NO_CHILD))))
+
+
+class _Request(NamedTuple):
+    sidecar: Stream
+    message: Message
+    arrived: float
+
+
+@dataclasses.dataclass
+class _Child:
+    guard: int
+    stream: Stream
+    kill_at: float
+    started: bool = False
+    stopping: bool = False
+    request: _Request | None = None
+
+    @property
+    def free(self) -> bool:
+        return self.started and not (self.request or self.stopping or self.stream.closed)
+
+    def stop(self, grace: float) -> None:
+        self.kill_at = min(self.kill_at, time.monotonic() + grace)
+        if not self.stopping:
+            self.stopping = True
+            os.kill(self.guard, signal.SIGTERM)
+
+
+class Supervisor:
+    def __init__(self, service: "_Service") -> None:
+        self._service = service
+        self._selector = selectors.PollSelector()  # an epoll instance would be shared with the children
+        self._signals, self._signal_writer = socket.socketpair()
+        self._children: dict[int, _Child] = {}
+        self._waiting = collections.deque[_Request]()
+        self._next_check = self._next_fork = 0.0
+        self._backoff = 1
+        self._startup_limit = math.inf
+        self._shutdown_at: float | None = None
+
+    def serve(self, port: int) -> None:
+        if threading.current_thread() is not threading.main_thread():
+            raise RuntimeError("processes=True needs signals, so call run on the main thread")
+        prepare_to_fork()
+        self._signal_writer.setblocking(False)
+        self._selector.register(self._signals, selectors.EVENT_READ, self._on_signals)
+        signal.set_wakeup_fd(self._signal_writer.fileno())
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGCHLD):
+            signal.signal(number, lambda *_: None)  # only a signal with a handler is written to that socket
+        try:
+            self._start_first_child()
+            if self._shutdown_at is None:
+                listener = socket.create_server(("127.0.0.1", port), backlog=socket.SOMAXCONN)
+                listener.setblocking(False)
+                self._selector.register(listener, selectors.EVENT_READ, lambda: self._accept(listener))
+            while self._children or self._shutdown_at is None:
+                self._step()
+        finally:
+            self._delay_waiting(math.inf)
+            self._close_sockets()
+            threading.Thread(target=exit_after_main_thread, daemon=True).start()
+
+    def _start_first_child(self) -> None:
+        began = time.monotonic()
+        self._fork()
+        while any(not child.started for child in self._children.values()):
+            self._step()
+        # Once the port is open, no probe would notice a startup hook that hangs.
+        self._startup_limit = 60 + 10 * (time.monotonic() - began)
+
+    def _step(self) -> None:
+        wait_ends = self._waiting[0].arrived + _MAX_WAIT_SECONDS if self._waiting else math.inf
+        for key, _ in self._selector.select(min(self._next_check, wait_ends) - time.monotonic()):
+            key.data()
+        now = time.monotonic()
+        self._delay_waiting(now - _MAX_WAIT_SECONDS)
+        if self._shutdown_at is None:
+            self._dispatch(now)
+        if now >= self._next_check:
+            for child in self._children.values():
+                self._check(child, now)
+            self._next_check = time.monotonic() + _CHECK_SECONDS
+
+    def _accept(self, listener: socket.socket) -> None:
+        with contextlib.suppress(BlockingIOError, ConnectionError):
+            peer, _ = listener.accept()
+            peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            Stream(peer, self._selector, self._on_request)
+
+    def _on_request(self, peer: Stream, message: Message) -> None:
+        method = message.raw[: message.raw.find(b" ")].decode("latin-1")
+        if answer := answer_unless_job(method, message.headers, local=True):
+            peer.send(encode(answer))
+        else:
+            self._waiting.append(_Request(peer, message, time.monotonic()))
+
+    def _delay_waiting(self, arrived_before: float) -> None:
+        while self._waiting and self._waiting[0].arrived <= arrived_before:
+            self._waiting.popleft().sidecar.send(_DELAY)
+
+    def _dispatch(self, now: float) -> None:
+        """Needs no limit on the children, because the sidecar sends at most spec.concurrency jobs at once."""
+        for child in self._children.values():
+            if self._waiting and child.free:
+                child.request = self._waiting.popleft()
+                child.stream.send(child.request.message.raw)
+        starting = sum(not child.started for child in self._children.values())
+        missing = len(self._waiting) - starting if self._children else 1
+        while missing > 0 and now >= self._next_fork:
+            self._fork()
+            missing -= 1
+
+    def _fork(self) -> None:
+        flush_output()  # or the child would write it again
+        ours, theirs = socket.socketpair()
+        stream = Stream(ours, self._selector, lambda _, answer: self._on_answer(child, answer))
+        try:
+            with theirs:
+                guard = _guard.spawn(Runner(self._service, theirs).run, theirs, self._close_sockets)
+        except OSError as error:
+            stream.close()
+            return self._back_off(f"the worker cannot fork ({error}); raise its limits, or lower spec.concurrency")
+        child = _Child(guard, stream, kill_at=time.monotonic() + self._startup_limit)
+        self._children[guard] = child
+
+    def _close_sockets(self) -> None:
+        signal.set_wakeup_fd(-1)
+        self._signal_writer.close()
+        for key in self._selector.get_map().values():
+            assert isinstance(key.fileobj, socket.socket)
+            key.fileobj.close()
+
+    def _back_off(self, cause: str) -> None:
+        if not self._children:
+            sys.exit(cause)  # no job runs, and a restart shows the fault in the pool's status
+        log.error("%s; the next process starts in %d s at the earliest", cause, self._backoff)
+        self._next_fork = time.monotonic() + self._backoff
+        self._backoff = min(2 * self._backoff, _MAX_BACKOFF_SECONDS)
+
+    def _on_answer(self, child: _Child, answer: Message) -> None:
+        if child.request:
+            child.request.sidecar.send(answer.raw)
+            child.request = None
+        elif not child.stopping:
+            child.started = True
+            child.kill_at = math.inf
+            self._backoff = 1
+        if LAST_ANSWER in answer.headers:
+            child.stopping = True
+            child.kill_at = time.monotonic() + _EXIT_GRACE
+
+    def _on_signals(self) -> None:
+        numbers = set(self._signals.recv(4096))
+        if numbers & {signal.SIGTERM, signal.SIGINT} and self._shutdown_at is None:
+            self._shutdown_at = time.monotonic()
+            self._next_check = 0
+        for pid, code in _guard.reap():
+            if child := self._children.pop(pid, None):
+                self._on_exit(child, code)
+
+    def _on_exit(self, child: _Child, code: int) -> None:
+        child.stream.receive()  # the signal can overtake the last answer
+        child.stream.close()
+        overdue = time.monotonic() >= child.kill_at
+        ending = "took too long and was killed" if overdue else _describe_exit(code)
+        if child.request:
+            job = Job(child.request.message.headers)
+            outer = running.set(job)
+            log.error("job %r failed in attempt %d: its process %s", job.id, job.attempt, ending)
+            running.reset(outer)
+            # The sidecar would take a broken connection for a crash of the whole worker.
+            child.request.sidecar.send(encode(Answer(500, f"the job's process {ending}".encode())))
+        elif child.stopping:
+            return
+        elif child.started:
+            log.warning("an idle process %s", ending)
+            self._next_fork = time.monotonic() + _CHECK_SECONDS  # its successor may end in the same way
+        else:
+            self._back_off(f"a starting process {ending}; check the startup hook, which runs in every process")
+
+    def _check(self, child: _Child, now: float) -> None:
+        if now >= child.kill_at:
+            os.kill(child.guard, _guard.KILL)
+        elif child.request is None:
+            if self._shutdown_at is not None:
+                child.stop(_EXIT_GRACE)
+        elif self._shutdown_at is not None and now >= self._shutdown_at + JOB_SECONDS:
+            child.stop(_TIMEOUT_GRACE)
+        elif now >= child.request.arrived + _CHECK_SECONDS and (grace := _grace_if_over(child.request)):
+            child.stop(grace)
+
+
+def _describe_exit(code: int) -> str:
+    try:
+        name = signal.Signals(-code if code < 0 else code - _guard.SIGNAL_BASE).name
+    except ValueError:
+        return f"exited with code {code}"
+    return f"was ended by {name}" + (", perhaps for lack of memory" if name == "SIGKILL" else "")
+
+
+def _grace_if_over(request: _Request) -> float | None:
+    """Returns the seconds that the task has for its cleanup, or None while its attempt goes on."""
+    if request.sidecar.closed:
+        return _TIMEOUT_GRACE
+    with contextlib.suppress(OSError, ValueError, http.client.HTTPException):  # the next check asks again
+        url = urlsplit(request.message.headers["workpulling-job-url"])
+        with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=1)) as connection:
+            # Not /cancellation: that returns a drain notice only once, and the task needs it.
+            connection.request("POST", f"{url.path}/progress", b"{}")
+            response = connection.getresponse()
+            if response.status == http.HTTPStatus.GONE:
+                return _TIMEOUT_GRACE
+            if json.load(response).get("cancelled"):
+                return _CANCEL_GRACE
+    return None
