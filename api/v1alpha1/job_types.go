@@ -5,7 +5,7 @@ import "k8s.io/apimachinery/pkg/api/resource"
 // KeysSpec governs jobs that were submitted with the same Workpulling-Key.
 //
 // +kubebuilder:validation:XValidation:rule="self.ordering != 'Strict' || !has(self.maxConcurrency) || self.maxConcurrency == 1",message="ordering Strict runs one job of a key at a time: remove maxConcurrency or set it to 1"
-// +kubebuilder:validation:XValidation:rule="!has(self.defaultKey) || self.defaultKey != 'Type' || (self.ordering != 'Strict' && !has(self.maxConcurrency) && !has(self.maxJobs))",message="defaultKey Type cannot be combined with ordering Strict, maxConcurrency or maxJobs, which would then apply to whole tasks: remove one of them"
+// +kubebuilder:validation:XValidation:rule="!has(self.defaultKey) || self.defaultKey != 'Type' || (self.ordering != 'Strict' && !has(self.maxJobs))",message="defaultKey Type cannot be combined with ordering Strict or maxJobs, which would then apply to whole tasks: remove one of them"
 type KeysSpec struct {
 	// maxConcurrency is the most jobs of one key that run at once, across all
 	// workers. Absent means no limit.
@@ -42,8 +42,8 @@ type KeysSpec struct {
 	DeadLetterPolicy DeadLetterPolicy `json:"deadLetterPolicy,omitempty"`
 
 	// defaultKey groups the jobs that have no key. With Type they take turns by their
-	// CloudEvents type, so that a failing task is slowed alone. Type cannot be combined
-	// with ordering Strict, maxConcurrency or maxJobs. Absent means None.
+	// CloudEvents type, so that a failing task is slowed alone, and maxConcurrency caps
+	// each task. Type cannot be combined with ordering Strict or maxJobs. Absent means None.
 	//
 	// +optional
 	DefaultKey DefaultKey `json:"defaultKey,omitempty"`

@@ -64,7 +64,7 @@ type ControllerConfig struct {
 	// key, unless SkipDeadLetters is set.
 	StrictKeys, SkipDeadLetters bool
 	// KeyByType stores a job without a key under its CloudEvents type, if it has one. Do not combine it
-	// with the other settings for keys.
+	// with StrictKeys or KeyMaxJobs.
 	KeyByType bool
 	// MaxConcurrency is the most jobs that run at once, StartsPerSecond the most that start (0 = no limit).
 	MaxConcurrency  int

@@ -193,7 +193,7 @@ var flowCases = []Case{
 	{Name: "keys by type", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type}}`}},
 	{Name: "no default key with order", Base: Flow, Object: []string{`spec: {keys: {defaultKey: None, ordering: Strict}}`}},
 	{Name: "keys by type with ordering", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, ordering: Strict}}`}, Refused: "defaultKey Type cannot be combined"},
-	{Name: "keys by type with maxConcurrency", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, maxConcurrency: 1}}`}, Refused: "defaultKey Type cannot be combined"},
+	{Name: "keys by type with maxConcurrency", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, maxConcurrency: 1}}`}},
 	{Name: "keys by type with maxJobs", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, maxJobs: 1}}`}, Refused: "defaultKey Type cannot be combined"},
 	{Name: "schedules", Base: Flow, Object: []string{`spec: {schedules: [{name: a, cron: "0 3 * * *", timeZone: Europe/Paris, type: clean_up}, {name: b, everySeconds: 20}]}`}},
 	{Name: "a schedule without a time", Base: Flow, Object: []string{`spec: {schedules: [{name: a}]}`}, Refused: "set exactly one of cron and everySeconds"},

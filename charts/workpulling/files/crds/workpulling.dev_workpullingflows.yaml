@@ -356,8 +356,9 @@ spec:
                   defaultKey:
                     description: defaultKey groups the jobs that have no key. With
                       Type they take turns by their CloudEvents type, so that a failing
-                      task is slowed alone. Type cannot be combined with ordering
-                      Strict, maxConcurrency or maxJobs. Absent means None.
+                      task is slowed alone, and maxConcurrency caps each task. Type
+                      cannot be combined with ordering Strict or maxJobs. Absent means
+                      None.
                     enum:
                     - None
                     - Type
@@ -393,11 +394,11 @@ spec:
                     maxConcurrency or set it to 1'
                   rule: self.ordering != 'Strict' || !has(self.maxConcurrency) ||
                     self.maxConcurrency == 1
-                - message: 'defaultKey Type cannot be combined with ordering Strict,
-                    maxConcurrency or maxJobs, which would then apply to whole tasks:
-                    remove one of them'
+                - message: 'defaultKey Type cannot be combined with ordering Strict
+                    or maxJobs, which would then apply to whole tasks: remove one
+                    of them'
                   rule: '!has(self.defaultKey) || self.defaultKey != ''Type'' || (self.ordering
-                    != ''Strict'' && !has(self.maxConcurrency) && !has(self.maxJobs))'
+                    != ''Strict'' && !has(self.maxJobs))'
               limits:
                 description: limits bounds how many jobs start and run in the whole
                   flow. A change takes effect without a restart.
