@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/scaler"
 	"github.com/workpulling/workpulling/internal/operator/certs"
 	"github.com/workpulling/workpulling/internal/operator/metrics"
+	"github.com/workpulling/workpulling/internal/producer/problemgauge"
 	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
@@ -61,6 +62,9 @@ func registerProducer(r registry) {
 			Stats: delivery.Stats{Dropped: map[string]uint64{"a": 1}, Bindings: make([]delivery.BindingStats, 1)}, Refused: map[transport.Label]uint64{transport.LabelForbidden: 1},
 			Tasks: tasks.Report{Rows: make([]tasks.Row, 1)},
 		}, nil
+	}))
+	r.MustRegister(problemgauge.Collector(func(context.Context) (*protocolv1.FlowStats, error) {
+		return &protocolv1.FlowStats{DeadLetters: 1}, nil
 	}))
 	telemetry.NewAnswers(r).Count(201)
 	telemetry.RegisterMember(r, func() bool { return true }, func() uint64 { return 0 })

@@ -19,6 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/process/health"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/producer/problemgauge"
 	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -53,6 +54,7 @@ func New(options Options) (*Sidecar, error) {
 	made := &Sidecar{s}
 	telemetry.RegisterMemory(s.registry, s.throttled)
 	telemetry.RegisterCallbacks(s.registry, made.Callbacks)
+	s.registry.MustRegister(problemgauge.Collector(made.Report))
 	return made, nil
 }
 

@@ -81,6 +81,7 @@ var flows = map[string]flow{
 	"delayed":  {spec: memory, app: "503", jobs: 30, fires: []string{"HandlersDelaying"}},
 	"rejected": {spec: memory, app: "422", jobs: 1, fires: []string{"DeadLetters"}},
 	"ordered":  {spec: memory + ", keys: {ordering: Strict}", app: "422", jobs: 2, fires: []string{"KeysBlocked"}},
+	"misspelt": {spec: memory + `, schedules: [{name: a, type: a, cron: "0 3 * * *", timeZone: Europe/Pariss}]`, app: "200", fires: []string{"ScheduleInvalid"}},
 	"unheard":  {spec: memory + `, callback: {url: "http://RECEIVER/"}`, app: "200", jobs: 1, fires: []string{"CallbackFailing"}},
 	"hung": {
 		spec: memory, app: "never", handler: "hangPolicy: Wait, http: {port: 8080, timeoutSeconds: 1}", jobs: 3,

@@ -70,6 +70,8 @@ var scenarios = map[string]struct {
 	"runnable jobs, no workers":   {series: asleep.with(waiting).with(series{runnable: "1"}), fires: "NoWorkers BacklogOld"},
 	"runnable jobs, idle workers": {series: idle.with(waiting).with(series{runnable: "1"}), fires: "FlowStalled BacklogOld"},
 	"blocked key":                 {series: idle.with(waiting).with(series{runnable: "0", "flow_dead_letters": "1", "flow_blocked_keys": "1"}), fires: "DeadLetters KeysBlocked"},
+	"invalid schedule":            {series: idle.with(series{`flow_problem,reason="ScheduleInvalid"`: "1x60 stale"}), fires: "ScheduleInvalid", ends: true},
+	"held-up schedule":            {series: idle.with(series{`flow_problem,reason="ScheduleHeldUp"`: "1"})},
 	"every job delayed":           {series: idle.with(series{"flow_handlers_delaying": "1x60 0x120"}), fires: "HandlersDelaying", ends: true},
 	"short delays":                {series: idle.with(series{"flow_handlers_delaying": "0x9 1x20 0x150"})},
 	"callback fails":              {series: idle.with(series{"flow_pending_callbacks": "5", "flow_callback_failing": "1x60 0x120"}), fires: "CallbackFailing", ends: true},

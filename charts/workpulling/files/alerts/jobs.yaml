@@ -162,6 +162,15 @@ spec:
             summary: Jobs of flow {{ $labels.namespace }}/{{ $labels.flow }} wait behind dead letters.
             description: '{{ $value | humanize }} ordered keys run no job until their dead letter is redriven or dropped.'
             runbook: docs/runbooks/WorkpullingKeysBlocked.md
+        - alert: WorkpullingScheduleInvalid
+          expr: max by (namespace, flow) (workpulling_flow_problem{reason="ScheduleInvalid"})
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: A schedule of flow {{ $labels.namespace }}/{{ $labels.flow }} never runs.
+            description: Its expression or time zone is wrong, so it stores no jobs.
+            runbook: docs/runbooks/WorkpullingScheduleInvalid.md
         - alert: WorkpullingCallbackFailing
           expr: max by (namespace, flow) (workpulling_flow_pending_callbacks and workpulling_flow_callback_failing == 1)
           for: 15m
