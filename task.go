@@ -26,7 +26,7 @@ type Task[In, Out any] struct {
 
 // TaskOptions are a task's limits. Zero keeps the flow's or worker's value. Durations are 1 ms to 24 h.
 type TaskOptions struct {
-	// Attempts can only lower the flow's limit, and Timeout the worker's.
+	// Attempts can only lower the flow's limit. Timeout replaces the worker's, but a shutdown does not wait for a longer one.
 	Attempts int
 	Timeout  time.Duration
 	// InitialBackoff and MaxBackoff are the first and the longest pause before a retry.

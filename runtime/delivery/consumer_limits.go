@@ -14,7 +14,7 @@ import (
 type TaskLimits struct {
 	// MaxAttempts can only lower the flow's limit.
 	MaxAttempts int32
-	// Timeout counts from the start of the attempt, and can only lower its first deadline.
+	// Timeout counts from the start of the attempt. One above the pool's is an extension.
 	Timeout time.Duration
 	Backoff protocol.Backoff
 }
@@ -26,7 +26,12 @@ func (g *ConsumerGroup) DeclareLimits(now Now, id RunID, limits TaskLimits) (war
 	if r == nil || r.abandoned {
 		return "", false
 	}
+	first := r.declared == nil
 	r.declared = &limits
+	if first && r.declaresLongerTimeout() && r.outcome == nil {
+		r.consumer.extendTimeout(r.startedAt, r, limits.Timeout)
+		r.taskTimeout = r.extended
+	}
 	deadline := r.startedAt + min(limits.Timeout, math.MaxInt64-r.startedAt)
 	sooner := !r.timeout.armed() || deadline < r.timeout.at
 	if limits.Timeout > 0 && sooner && !r.extended {
@@ -34,17 +39,14 @@ func (g *ConsumerGroup) DeclareLimits(now Now, id RunID, limits TaskLimits) (war
 		r.forced = false // the timeout now comes before a forced cancellation
 		g.timers.set(r.timeout, max(now, deadline))
 	}
-	return r.timeoutWarning(), true
+	if r.declaresLongerTimeout() {
+		warning = fmt.Sprintf("the task's timeout of %v is above the pool's %v, so a node drain can cut its jobs off; "+
+			"to let them finish, raise timeoutSeconds under spec.handler of the pool", limits.Timeout, r.limit)
+	}
+	return warning, true
 }
 
-// timeoutWarning returns the remedy for a declared timeout that is above the pool's, or "".
-func (r *run) timeoutWarning() string {
-	if r.declared == nil || r.limit == 0 || r.declared.Timeout <= r.limit {
-		return ""
-	}
-	return fmt.Sprintf("the task's timeout of %v is above the pool's %v, which applies; raise timeoutSeconds under spec.handler of the pool",
-		r.declared.Timeout, r.limit)
-}
+func (r *run) declaresLongerTimeout() bool { return r.limit > 0 && r.declared.Timeout > r.limit }
 
 // timeoutReason says whose timeout the handler has just passed.
 func (r *run) timeoutReason() string {
@@ -52,11 +54,7 @@ func (r *run) timeoutReason() string {
 	if r.taskTimeout {
 		return "the handler ran past its task's timeout of " + allowed
 	}
-	reason := "the handler ran past its timeout of " + allowed
-	if warning := r.timeoutWarning(); warning != "" {
-		return reason + ": " + warning
-	}
-	return reason
+	return "the handler ran past its timeout of " + allowed
 }
 
 // minTaskGrace gives a handler with a very short timeout the time to notice it, and so avoid a restart.

@@ -106,7 +106,7 @@ func TestTaskLimitsCoverOnlyTheCrashOfAJobThatRanAlone(t *testing.T) {
 	}
 }
 
-func TestTaskLimitsLowerOnlyTheFirstDeadline(t *testing.T) {
+func TestTaskLimitsSetOnlyTheFirstDeadline(t *testing.T) {
 	const s = time.Second
 	for name, c := range map[string]struct {
 		pool, task, extendBefore, extendAfter, hungAt time.Duration
@@ -118,8 +118,7 @@ func TestTaskLimitsLowerOnlyTheFirstDeadline(t *testing.T) {
 		"only the task's": {task: 2 * s, hungAt: 7 * s, reason: "task's timeout of 2s"},
 		"extended after":  {pool: 20 * s, task: 2 * s, extendAfter: 29 * s, hungAt: 35 * s, reason: "task's timeout of 30s"},
 		"extended before": {pool: 20 * s, task: 2 * s, extendBefore: 29 * s, hungAt: 50 * s, reason: "timeout of 30s"},
-		"higher": {pool: 20 * s, task: 30 * s, hungAt: 40 * s, reason: "timeout of 20s: the task's timeout of 30s is above the pool's 20s, " +
-			"which applies; raise timeoutSeconds under spec.handler of the pool"},
+		"higher":          {pool: 20 * s, task: 30 * s, hungAt: 50 * s, reason: "task's timeout of 30s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := featureRig{newGroupRig(t, func(cfg *ConsumerConfig) { cfg.HandlerTimeout = c.pool }, "f").up("f")}
@@ -138,6 +137,33 @@ func TestTaskLimitsLowerOnlyTheFirstDeadline(t *testing.T) {
 			r.want("reason", "the handler ran past its "+c.reason, r.flows["f"].acks[0].Reason)
 			_, ok := r.group.DeclareLimits(r.now, 1, TaskLimits{})
 			r.want("declared after the timeout", false, ok)
+		})
+	}
+}
+
+func TestALongerTaskTimeoutIsAnExtension(t *testing.T) {
+	for name, c := range map[string]struct {
+		declared  []time.Duration
+		cancelled bool
+		want      time.Duration
+	}{
+		"counts from the start":    {declared: []time.Duration{time.Hour}, want: time.Hour},
+		"lasts a day at most":      {declared: []time.Duration{math.MaxInt64}, want: maxExtension},
+		"cannot be raised again":   {declared: []time.Duration{time.Hour, 2 * time.Hour}, want: time.Hour},
+		"not after a cancellation": {declared: []time.Duration{time.Hour}, cancelled: true, want: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := featureRig{newGroupRig(t, concurrency(1), "f").up("f")}
+			r.deliver("f", "job")
+			r.beat(time.Second, "f")
+			run := r.group.run(1)
+			run.cancelled = c.cancelled
+			for _, timeout := range c.declared {
+				warning, _ := r.group.DeclareLimits(r.now, 1, TaskLimits{Timeout: timeout})
+				r.want("warns of drains", true, strings.Contains(warning, "node drain"))
+			}
+			r.want("timeout", c.want, run.timeout.at-run.startedAt)
+			r.want("a scale-down waits", !c.cancelled, r.group.running.lastExtended() == run)
 		})
 	}
 }

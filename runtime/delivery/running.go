@@ -43,7 +43,7 @@ type run struct {
 	cancelled      bool
 	forced         bool // timeout is that of a forced cancellation
 	extended       bool
-	taskTimeout    bool         // the declared timeout has lowered the first deadline
+	taskTimeout    bool         // the declared timeout has replaced the first deadline
 	sharedCrash    bool         // see protocol.Settlement
 	declared       *TaskLimits  // nil until the handler declares limits
 	reports        *reports     // nil until the handler reports something

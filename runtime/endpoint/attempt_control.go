@@ -101,7 +101,7 @@ func (t Attempt) DeclareLimits(limits delivery.TaskLimits) (warning string, ok b
 	_ = w.loop.call(context.Background(), func() { // ok stays false if the worker has stopped
 		warning, ok = w.group.DeclareLimits(w.loop.last, t.a.run, limits)
 		if warning != "" && w.timeoutLog.due(w.options.Clock.Now()) {
-			w.log.Error(errors.New(warning), "a task gets less time than it declares")
+			w.log.Error(errors.New(warning), "a task can outlast a drain")
 		}
 		w.act()
 	})

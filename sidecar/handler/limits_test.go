@@ -33,7 +33,7 @@ func TestLimitsRouteAnswers(t *testing.T) {
 	}{
 		{`{}`, http.StatusOK, "{}"},
 		{`{"timeoutSeconds":3600}`, http.StatusOK, "{}"},
-		{`{"timeoutSeconds":7200}`, http.StatusOK, `{"warning":"the task's timeout of 2h0m0s is above the pool's 1h0m0s, which applies; raise`},
+		{`{"timeoutSeconds":7200}`, http.StatusOK, `{"warning":"the task's timeout of 2h0m0s is above the pool's 1h0m0s, so a node drain`},
 		{`{"maxAttempts":0}`, http.StatusBadRequest, "maxAttempts must"},
 		{`{"maxAttempts":1.5}`, http.StatusBadRequest, "the body must"},
 		{`{"attempts":1}`, http.StatusBadRequest, "the body must"},

@@ -1068,7 +1068,7 @@ type Limits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// max_attempts can only lower the flow's limit.
 	MaxAttempts uint32 `protobuf:"varint,1,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	// timeout_milliseconds counts from the start of the attempt, and can only lower the pool's timeout.
+	// timeout_milliseconds counts from the start of the attempt. One above the pool's is an extension.
 	TimeoutMilliseconds uint32 `protobuf:"varint,2,opt,name=timeout_milliseconds,json=timeoutMilliseconds,proto3" json:"timeout_milliseconds,omitempty"`
 	// The wait after a failure doubles from initial_backoff_milliseconds to max_backoff_milliseconds, and is a day at most.
 	InitialBackoffMilliseconds uint32 `protobuf:"varint,3,opt,name=initial_backoff_milliseconds,json=initialBackoffMilliseconds,proto3" json:"initial_backoff_milliseconds,omitempty"`
