@@ -1235,7 +1235,7 @@ components:
     Priority: {enum: [high, normal, low]}
     Job:
       type: object
-      description: A list leaves out nextTry, progress, checkpointBytes, history and warning.
+      description: A list leaves out nextTry, retriesEnd, progress, checkpointBytes, history and warning.
       required: [id, sequence, state, attempts, priority]
       additionalProperties: false
       properties:
@@ -1263,6 +1263,10 @@ components:
         storedAt: {type: string, format: date-time, description: 'A look-up omits it after the deduplication window, when the id is free again.'}
         payloadBytes: {type: integer, minimum: 1}
         nextTry: {type: string, format: date-time, description: 'When the delay or back-off ends.'}
+        retriesEnd:
+          type: string
+          format: date-time
+          description: About when the job becomes a dead letter if it keeps failing. It is absent without a limit of attempts, and from a restart of the producer until the next failure.
         lastFailure:
           type: object
           required: [reason]

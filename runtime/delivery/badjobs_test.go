@@ -389,7 +389,7 @@ func TestCrashingJobSparesItsNeighbours(t *testing.T) {
 }
 
 func TestProgressShowsFailureWorkerAndNextTry(t *testing.T) {
-	w := newWorld(t, nil)
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxAttempts = 3 })
 	a := w.worker("a", nil)
 	w.submit(w.producer(1), "", 1)
 	ref := w.job("1").Ref()
@@ -397,9 +397,10 @@ func TestProgressShowsFailureWorkerAndNextTry(t *testing.T) {
 	w.equal("running", w.ctl.Progress(ref), Progress{Worker: "a", Running: true})
 	a.finish("1", protocol.Nacked)
 	failure := Failure{Ref: ref, Attempt: 1, Worker: "a", Reason: "nacked", At: time.Second}
-	w.equal("backing off", w.ctl.Progress(ref), Progress{LastFailure: failure, NextTry: 1750 * time.Millisecond})
+	const nextTry, rest = 1750 * time.Millisecond, 3500 * time.Millisecond // two tries, and a back-off of 1.5 s
+	w.equal("backing off", w.ctl.Progress(ref), Progress{LastFailure: failure, NextTry: nextTry, RetriesEnd: nextTry + rest})
 	w.advance(time.Second)
-	w.equal("retried", w.ctl.Progress(ref), Progress{Worker: "a", Running: true, LastFailure: failure})
+	w.equal("retried", w.ctl.Progress(ref), Progress{Worker: "a", Running: true, LastFailure: failure, RetriesEnd: w.ctl.now + rest})
 	ref.StoreSeq++
 	w.equal("another job of that id", w.ctl.Progress(ref), Progress{})
 }

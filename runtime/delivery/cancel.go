@@ -196,7 +196,7 @@ func (s *settler) runNow(now Now, ev RunNowRequested) {
 	if j != nil && j.history != nil {
 		j.history.EndWait(now)
 	}
-	if j != nil && j.cancel == notCancelled && s.jobs.runNow(j) {
+	if j != nil && j.cancel == notCancelled && s.jobs.moveDelayed(j, s.now) {
 		u := j.pending()
 		u.notBefore, u.runNowAudit = s.wall(now), ev.Audit
 		s.writes.queueParts(j)

@@ -77,12 +77,31 @@ const maxBackoff = 30 * time.Second
 // backoff returns the nth wait, n from 1: initial, doubled each time up to limit. The upper half of
 // the wait is jitter.
 func backoff(rnd Random, initial, limit time.Duration, n int) time.Duration {
+	d := longestBackoff(initial, limit, n)
+	return d/2 + time.Duration(float64(d-d/2)*rnd.Float64())
+}
+
+func longestBackoff(initial, limit time.Duration, n int) time.Duration {
 	d := initial
 	for ; n > 1 && d < limit; n-- {
 		d *= 2
 	}
-	d = min(d, limit)
-	return d/2 + time.Duration(float64(d-d/2)*rnd.Float64())
+	return min(d, limit)
+}
+
+// meanBackoffs returns the expected sum of the waits first to last, in nanoseconds.
+func meanBackoffs(wait protocol.Backoff, first, last int) float64 {
+	const meanShare = 0.75 // that the jitter leaves
+	var sum float64
+	for n := first; n <= last; n++ {
+		d := longestBackoff(wait.Initial, wait.Max, n)
+		if d == wait.Max {
+			sum += float64(d) * float64(last-n+1)
+			break
+		}
+		sum += float64(d)
+	}
+	return meanShare * sum
 }
 
 // slower is the idle back-off of every repeating timer.

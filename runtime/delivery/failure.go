@@ -1,6 +1,10 @@
 package delivery
 
 import (
+	"fmt"
+	"math"
+	"time"
+
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -25,6 +29,10 @@ type failureHistory struct {
 	failures.Job
 	last     Failure
 	timeouts int // in a row
+	// backoff is what the handler has declared with its latest failure, or nil.
+	backoff *protocol.Backoff
+	// notBefore is the earliest retry of a spared job.
+	notBefore Now
 }
 
 // Failures returns how often the job has failed, or 0 while no failure is known to be its own.
@@ -67,7 +75,7 @@ func (s *settler) recordFailure(now Now, j *job, p *pod) {
 func (s *settler) reportFailure(j *job) {
 	j.history.last.DeadLettered = j.dead
 	s.todo.Failures = append(s.todo.Failures, j.history.last)
-	if j.history.last.Attempt >= reportedAttempts && s.failingJob() == "" {
+	if j.history.last.Attempt >= reportedAttempts && s.failingJob() == nil {
 		s.failing = j
 	}
 }
@@ -75,12 +83,46 @@ func (s *settler) reportFailure(j *job) {
 // reportedAttempts is how many failed attempts suggest that retries alone will not finish a job.
 const reportedAttempts = 3
 
-// failingJob returns Stats.FailingJob.
-func (s *settler) failingJob() string {
+// failingJob returns the job of Stats.FailingJob, or nil.
+func (s *settler) failingJob() *job {
 	if j := s.failing; j != nil && !j.dead && s.jobs.live(j) {
-		return j.Body.MessageID
+		return j
 	}
-	return ""
+	return nil
+}
+
+// retriesEnd returns Progress.RetriesEnd. It does not count on a pause, which the success of any
+// other job can end.
+func (s *settler) retriesEnd(j *job) Now {
+	h := j.history
+	limit := s.breakers.policy.OwnLimit(&h.Job)
+	if limit == 0 {
+		return 0
+	}
+	nextTry := s.now
+	if s.jobs.spared[j] {
+		nextTry = max(nextTry, h.notBefore)
+	} else if j.Delayed() {
+		nextTry = max(nextTry, j.Due())
+	}
+	running := float64(max(limit-int(j.Attempts), 1)) * float64(h.LongestTry())
+	waiting := meanBackoffs(s.backoffRange(h.backoff), j.attempt(), limit-1)
+	end := nextTry + Now(min(running+waiting, math.MaxInt64/2))
+	if s.cfg.ExpireRetries && j.Expires != 0 {
+		return min(end, s.now+max(time.Unix(0, j.Expires).Sub(s.wall(s.now)), 0))
+	}
+	return end
+}
+
+// withAttemptLimit adds to the reason of a failure that the flow allows fewer attempts than the task
+// declares. The app's response stays last, because logs cut it off.
+func (s *settler) withAttemptLimit(reason string, declared int32) string {
+	if s.cfg.MaxAttempts == 0 || int(declared) <= s.cfg.MaxAttempts {
+		return reason
+	}
+	symptom := protocol.WithoutResponse(reason)
+	return protocol.ClipReason(fmt.Sprintf("%s (the task declares %d attempts, but the flow's maxAttempts allows only %d)%s",
+		symptom, declared, s.cfg.MaxAttempts, reason[len(symptom):]))
 }
 
 // reportedTimeouts is how many timeouts in a row suggest that a job needs more time than it gets.
@@ -116,6 +158,9 @@ type Progress struct {
 	LastFailure Failure
 	// NextTry is when the job's back-off ends, or 0 if it is not in one.
 	NextTry Now
+	// RetriesEnd estimates when the job becomes a dead letter if it keeps failing. It is 0 without a
+	// limit or a LastFailure.
+	RetriesEnd Now
 	// Reported is what the running attempt last reported, at ReportedAt. Both need HasReported.
 	Reported    protocol.Progress
 	ReportedAt  Now
@@ -131,6 +176,7 @@ func (c *Controller) Progress(ref queue.JobRef) Progress {
 	}
 	if j.history != nil {
 		p.LastFailure = j.history.last
+		p.RetriesEnd = c.settler.retriesEnd(j)
 	}
 	if j.place == bound {
 		p.Worker, p.Running = j.binding.worker.PodName, j.workerSeq <= j.binding.started

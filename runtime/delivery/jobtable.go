@@ -166,13 +166,13 @@ func (t *jobTable) backOff(j *job, due Now) {
 	j.backedOff = true
 }
 
-// runNow makes a delayed job due, and reports whether it was delayed.
-func (t *jobTable) runNow(j *job) bool {
+// moveDelayed gives a delayed job another due time, and reports whether it was delayed.
+func (t *jobTable) moveDelayed(j *job, due Now) bool {
 	if !j.Delayed() {
 		return false
 	}
 	t.withdraw(j)
-	t.delay(j, t.now)
+	t.delay(j, due)
 	return true
 }
 

@@ -27,7 +27,7 @@ const (
 
 // pausedJobs is the part of a jobTable that this file uses.
 type pausedJobs struct {
-	// spared jobs are in a back-off that any success ends.
+	// spared jobs are in a back-off that any success ends, apart from what their task has declared.
 	spared jobSet
 	// withheld jobs have one attempt. They are delayed in an outage, so that trials reach other jobs.
 	withheld jobSet
@@ -63,20 +63,26 @@ func (t *jobTable) resume(jobs jobSet) {
 
 func (t *jobTable) resumeJob(j *job) {
 	t.removeFromPaused(j)
-	if t.live(j) && j.cancel == notCancelled {
-		t.runNow(j)
+	if !t.live(j) || j.cancel != notCancelled {
+		return
 	}
+	due := t.now
+	if j.history != nil {
+		due = max(due, j.history.notBefore)
+	}
+	t.moveDelayed(j, due)
 }
 
-// retrySpared stores the job as due, whatever its back-off. A restarted producer then sees many jobs
+// retrySpared stores the job as due after the least wait. A restarted producer then sees many jobs
 // fail together, and pauses before one of them has used up its attempts.
-func (s *settler) retrySpared(now Now, j *job, wait protocol.Backoff) {
+func (s *settler) retrySpared(now Now, j *job, wait protocol.Backoff, least time.Duration) {
 	longest := wait.Max
 	if !j.Ranked() {
 		longest = min(longest, max(wait.Initial, maxSparedBackoff))
 	}
-	s.storeNotBefore(j, now)
-	s.jobs.backOff(j, now+backoff(s.random, wait.Initial, longest, j.history.Count()))
+	j.history.notBefore = now + least
+	s.storeNotBefore(j, now+least)
+	s.jobs.backOff(j, now+max(least, backoff(s.random, wait.Initial, longest, j.history.Count())))
 	s.jobs.spared[j] = true
 }
 

@@ -197,12 +197,7 @@ func TestRetriesSaveABacklogAcrossAnInterruption(t *testing.T) {
 			r.until(time.Hour, func() bool { return r.succeeded > r.stored/20 })
 			r.down = true
 		},
-		"restart": func(r *retryRun) {
-			r.boot(r.configure)
-			for _, w := range r.pool {
-				w.connect()
-			}
-		},
+		"restart": (*retryRun).restartProducer,
 	} {
 		for _, jobs := range []int{20, 1000} {
 			t.Run(fmt.Sprint(name, "/", jobs), func(t *testing.T) {

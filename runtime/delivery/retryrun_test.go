@@ -22,6 +22,9 @@ type retrySetup struct {
 	strict         bool
 	memory         int64
 	limits         TaskLimits // that every handler declares
+	keyByType      bool
+	backoffMax     time.Duration
+	heartbeat      time.Duration // a longer one makes hours pass sooner
 }
 
 // retryRun plays jobs through sound workers at the default back-off. A job's id begins with its task.
@@ -42,6 +45,7 @@ const quickCall = 20 * time.Millisecond
 // startRetryRun returns a run whose revision has succeeded once.
 func startRetryRun(t *testing.T, s retrySetup) *retryRun {
 	t.Helper()
+	s.heartbeat = cmp.Or(s.heartbeat, 10*time.Second)
 	r := &retryRun{scenarioRun: &scenarioRun{rng: rand.New(rand.NewPCG(s.seed, 3))}, setup: s, runs: map[string]int{}}
 	r.world = newWorld(t, r.configure)
 	r.rnd.jitter = r.rng.Float64
@@ -50,7 +54,7 @@ func startRetryRun(t *testing.T, s retrySetup) *retryRun {
 		w := r.worker(fmt.Sprint("w", i), func(c *ConsumerConfig) {
 			c.Concurrency = cmp.Or(s.slots, 4)
 			c.HandlerTimeout = 24 * time.Hour
-			c.ResendInterval = 20 * time.Second
+			c.ResendInterval = 2 * r.setup.heartbeat
 			c.ProducerIdle = 0
 		})
 		r.pool = append(r.pool, &plannedWorker{testWorker: w})
@@ -70,9 +74,18 @@ func (r *retryRun) configure(c *ControllerConfig) {
 	c.NeverPause = r.setup.never
 	c.StrictKeys = r.setup.strict
 	c.MemoryBytes = cmp.Or(r.setup.memory, c.MemoryBytes)
-	c.BackoffMax = time.Minute // as in a WorkPullingFlow
-	c.Heartbeat = 10 * time.Second
-	c.Deadline = 100 * time.Second
+	c.BackoffMax = cmp.Or(r.setup.backoffMax, time.Minute) // as in a WorkPullingFlow
+	c.Heartbeat = r.setup.heartbeat
+	c.Deadline = 10 * c.Heartbeat
+	c.KeyByType = r.setup.keyByType
+}
+
+func (r *retryRun) restartProducer() {
+	r.boot(r.configure)
+	for _, w := range r.pool {
+		w.connect()
+	}
+	r.source = r.producer(256)
 }
 
 func (r *retryRun) handle(w *testWorker, d protocol.Delivery) {
@@ -101,15 +114,17 @@ func (r *retryRun) handle(w *testWorker, d protocol.Delivery) {
 }
 
 // store submits n jobs of a task. The job "task-i" has the store sequence i.
-func (r *retryRun) store(task string, n int) {
+func (r *retryRun) store(task string, n int) { r.storeAs(task, task, "", n) }
+
+// storeAs is store with another CloudEvents type than the task's name, and with options.
+func (r *retryRun) storeAs(task, jobType, options string, n int) {
 	for range n {
 		r.stored++
-		options := ""
 		if r.setup.keys > 0 {
 			options = fmt.Sprint("key=k", r.stored%r.setup.keys)
 		}
 		j := optionJob(fmt.Sprint(task, "-", r.stored), options)
-		j.Headers[protocol.HeaderCloudEvent+"type"] = task
+		j.Headers[protocol.HeaderCloudEvent+"type"] = jobType
 		r.source.todo = append(r.source.todo, j)
 	}
 	r.source.pump()

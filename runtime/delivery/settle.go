@@ -72,6 +72,9 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	if m.Outcome != protocol.HandedBack || m.WorkerSeq <= b.started {
 		j.reason, j.mayHaveRun = reasonOf(m), true
 	}
+	if m.Outcome == protocol.Nacked || m.Outcome == protocol.Abandoned {
+		j.reason = s.withAttemptLimit(j.reason, m.MaxAttempts)
+	}
 	if j.earlierTry && isFailure(m.Outcome) { // it must not undo the redrive
 		m.Outcome = protocol.HandedBack
 	}
@@ -86,6 +89,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	if isFailure(m.Outcome) {
 		s.recordFailure(now, j, b.pod)
 		s.breakers.policy.Observe(j.try(), &m)
+		j.history.backoff = m.Backoff
 		s.countTimeout(j, b, m.Outcome)
 		defer s.reportFailure(j)
 	} else if m.Outcome == protocol.Confirmed && (j.history != nil || j.Postponed) {
@@ -107,7 +111,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.nacked++
 		s.bindings.release(b, j)
 		if charge != failures.Counted {
-			s.retryExcused(now, j, charge, s.backoffRange(m.Backoff))
+			s.retryExcused(now, j, charge)
 			return
 		}
 		s.failed(now, j, s.backoffRange(m.Backoff))
@@ -193,15 +197,21 @@ func (s *settler) failed(now Now, j *job, wait protocol.Backoff) {
 
 // retryExcused retries a job whose failure used no attempt. The scheduler chooses the samples
 // with a key or priority, and only a growing back-off keeps it from choosing the same ones again.
-func (s *settler) retryExcused(now Now, j *job, charge failures.Charge, wait protocol.Backoff) {
+func (s *settler) retryExcused(now Now, j *job, charge failures.Charge) {
 	s.excused++
+	wait := s.backoffRange(j.history.backoff)
+	// A declared back-off holds as if the failure had been counted, because each call may cost money.
+	var least time.Duration
+	if j.history.backoff != nil {
+		least = backoff(s.random, wait.Initial, wait.Max, j.attempt())
+	}
 	switch {
 	case charge == failures.Spared:
-		s.retrySpared(now, j, wait)
+		s.retrySpared(now, j, wait, least)
 	case j.Ranked():
-		s.retryAfter(now, j, backoff(s.random, wait.Initial, wait.Max, j.history.Count()))
+		s.retryAfter(now, j, max(least, backoff(s.random, wait.Initial, wait.Max, j.history.Count())))
 	default:
-		s.retryAfter(now, j, backoff(s.random, wait.Initial, wait.Max, 1))
+		s.retryAfter(now, j, max(least, backoff(s.random, wait.Initial, wait.Max, 1)))
 	}
 }
 

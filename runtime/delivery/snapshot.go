@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -107,7 +108,13 @@ func (c *Controller) Snapshot(s *Stats) {
 	s.FailingKeys, s.KeyFailure = c.breakers.keyTrouble()
 	s.LastAttemptJob, s.LastAttemptWorker = c.dispatcher.lastAttemptJob()
 	s.TimingOutJob, s.TimingOutPool = c.settler.timingOutJob()
-	s.FailingJob, s.DelayReason = c.settler.failingJob(), c.settler.delays.report(c.now)
+	s.DelayReason = c.settler.delays.report(c.now)
+	if j := c.settler.failingJob(); j != nil {
+		s.FailingJob = j.Body.MessageID
+		if end := c.settler.retriesEnd(j); end != 0 {
+			s.FailingJobRetriedFor = max(end-c.now, time.Second)
+		}
+	}
 }
 
 // addPrefetchedAges extends the oldest waiting job to those that wait at workers.

@@ -69,6 +69,9 @@ func (jq *jobQueries) progress(ctx context.Context, ref queue.JobRef) (JobProgre
 	if state.NextTry > 0 {
 		progress.NextTry = start.Add(state.NextTry)
 	}
+	if state.RetriesEnd > 0 {
+		progress.RetriesEnd = start.Add(state.RetriesEnd)
+	}
 	return progress, nil
 }
 

@@ -97,6 +97,8 @@ type JobProgress struct {
 	FailedAt                time.Time
 	// NextTry is when the job's back-off ends, or the zero time if it is not in one.
 	NextTry time.Time
+	// RetriesEnd estimates when a job that keeps failing becomes a dead letter, or is the zero time.
+	RetriesEnd time.Time
 	// Phase and BlockedBy say why a stored job has not finished.
 	Phase     delivery.JobPhase
 	BlockedBy string

@@ -37,6 +37,7 @@ func summaryView(job endpoint.JobSummary) jobjson.Job {
 func detailView(job endpoint.JobDetails) jobjson.Job {
 	view := summaryView(jobs.SummaryOf(job))
 	view.Running, view.NextTry, view.CheckpointBytes = job.Running, displayTime(job.NextTry), job.CheckpointBytes
+	view.RetriesEnd = displayTime(job.RetriesEnd)
 	view.LastFailure = jobjson.Failure{Reason: job.LastFailure, Worker: job.LastWorker, At: displayTime(job.FailedAt)}
 	view.Progress = jobjson.Progress{Percent: job.Reported.Percent, Message: job.Reported.Message, At: displayTime(job.Reported.At)}
 	for _, a := range job.History {

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
 
@@ -58,6 +60,9 @@ func describeJob(job client.Job) string {
 	}
 	t.addField("Expires", moment(job.Expires))
 	t.addField("Next try", moment(job.NextTry))
+	if !job.RetriesEnd.IsZero() {
+		t.addField("Retries end", "in "+flowstate.Roughly(time.Until(job.RetriesEnd))+", or later if a pause or full slots delay them")
+	}
 	t.addField("Failures", unlessZero("%d", job.Attempts))
 	if len(job.History) == 0 && job.LastFailure.Reason != job.Reason {
 		t.addField("Last failure", job.LastFailure.Reason)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -29,7 +30,7 @@ func (f Flow) stall(s *protocolv1.FlowStats) Problem {
 		remedy = "see " + f.ListDeadLetters()
 	}
 	if paused := s.GetPausedRevisions(); len(paused) > 0 {
-		remedy += "; if a service that they need is down, they go on when it is back" +
+		remedy += "; if a service that they need is down, repair it soon, because the pause saves their attempts only while no job succeeds" +
 			"; if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never" +
 			"; if the workers themselves are at fault, " +
 			f.Either("replace them with "+f.Command("workpulling rollout restart "+paused[0].Pool), "restart the run")
@@ -50,8 +51,12 @@ func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
 	if s.GetTimingOutJob() == "" {
 		return Problem{}
 	}
-	return Warning(v1alpha1.ReasonJobTimesOut, fmt.Sprintf("job %q keeps exceeding its handler's timeout", s.GetTimingOutJob()),
-		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s or the task's own timeout, whichever is lower, "+
+	cause := fmt.Sprintf("job %q keeps exceeding its handler's timeout", s.GetTimingOutJob())
+	if s.GetTimingOutJob() == s.GetFailingJob() {
+		cause += ", and " + RetryOutlook(s)
+	}
+	return Warning(v1alpha1.ReasonJobTimesOut, cause,
+		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s, or the task's timeout if it has one, "+
 			"let the handler extend its timeout, or cancel the job", s.GetTimingOutPool())).
 		about(Subject{Job: s.GetTimingOutJob()})
 }
@@ -61,8 +66,35 @@ func (f Flow) failingJob(s *protocolv1.FlowStats) Problem {
 	if s.GetFailingJob() == "" || slices.Contains(explained, s.GetFailingJob()) {
 		return Problem{}
 	}
-	return Warning(v1alpha1.ReasonJobFailing, fmt.Sprintf("job %q has failed several attempts, and is retried", s.GetFailingJob()),
+	return Warning(v1alpha1.ReasonJobFailing, fmt.Sprintf("job %q has failed several attempts, and %s", s.GetFailingJob(), RetryOutlook(s)),
 		"read why with "+f.jobCommand("get", s.GetFailingJob())+", then remove the cause or cancel the job").about(Subject{Job: s.GetFailingJob()})
+}
+
+// RetryOutlook says how long the report's failing job is still retried, if the producer knows.
+func RetryOutlook(s *protocolv1.FlowStats) string {
+	if s.GetFailingJobRetrySeconds() == 0 {
+		return "is retried"
+	}
+	outlook := "is retried for " + Roughly(time.Duration(s.GetFailingJobRetrySeconds())*time.Second) + " from now"
+	if len(s.GetPausedRevisions()) > 0 || s.GetJobs().GetFailingKeys() > 0 {
+		outlook += ", or longer while failing jobs are slowed"
+	}
+	return outlook
+}
+
+// Roughly words an estimate coarsely, because every change of the text is a status write.
+func Roughly(d time.Duration) string {
+	const day = 24 * time.Hour
+	in := func(unit time.Duration) int64 { return int64(d.Round(unit) / unit) }
+	switch {
+	case d < time.Minute:
+		return "less than a minute"
+	case d < time.Hour:
+		return "about " + Count(in(time.Minute), "minute", "minutes")
+	case d < 2*day:
+		return "about " + Count(in(time.Hour), "hour", "hours")
+	}
+	return fmt.Sprintf("about %d days", in(day))
 }
 
 // waitingSuspect says that a job is kept off the last sound worker.

@@ -44,7 +44,7 @@ func TestWarningsNameAWorker(t *testing.T) {
 
 func TestAPausedPoolSuggestsARestart(t *testing.T) {
 	report := &protocolv1.FlowStats{StallMessage: "every job fails", PausedRevisions: []*protocolv1.PausedRevision{{Pool: "p"}}}
-	const ifBad = "if a service that they need is down, they go on when it is back; " +
+	const ifBad = "if a service that they need is down, repair it soon, because the pause saves their attempts only while no job succeeds; " +
 		"if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never; "
 	for namespace, want := range map[string]string{
 		"shop": "look at the waiting jobs with `workpulling jobs list f --state unfinished -n shop`; " + ifBad +

@@ -56,7 +56,8 @@ func statusFields(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v.Watermark, v.WaitingSuspect, v.UnexplainedWorkers, v.Executions = "", "", nil, nil
 	v.KeyFailure, v.TimingOutJob, v.LastAttemptJob, v.OperatorUnreachable = "", "", "", false
 	if v.FailingJob != "" {
-		v.FailingJob = "any" // in a flow with many bad jobs, it changes all the time
+		v.FailingJob = flowstate.RetryOutlook(stats) // in a flow with many bad jobs, the id changes all the time
+		v.FailingJobRetrySeconds = 0
 	}
 	v.DelayReason = ""
 	for _, p := range v.ScheduleProblems {

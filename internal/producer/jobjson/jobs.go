@@ -52,6 +52,8 @@ type Job struct {
 	NextTry         time.Time `json:"nextTry,omitzero"`
 	Progress        Progress  `json:"progress,omitzero"`
 	CheckpointBytes int       `json:"checkpointBytes,omitempty"`
+	// RetriesEnd estimates when the job becomes a dead letter if it keeps failing.
+	RetriesEnd time.Time `json:"retriesEnd,omitzero"`
 	// History has the last ten attempts, oldest first.
 	History []Attempt `json:"history,omitempty"`
 	// Warning says, with a reason and the remedy, that the job keeps failing.

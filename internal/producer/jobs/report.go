@@ -64,7 +64,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		QueueFormat: s.QueueFormat, OrphanedJobs: s.Orphans, EvictedResults: s.EvictedResults,
 		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: append(s.Capabilities.Names(), runtimeconfig.ProducerCapabilities...),
 		KeyFailure: s.KeyFailure, TimingOutJob: s.TimingOutJob, TimingOutPool: s.TimingOutPool, LimitsKeysAndRetries: true,
-		FailingJob: s.FailingJob, DelayReason: s.DelayReason,
+		FailingJob: s.FailingJob, FailingJobRetrySeconds: int64(s.FailingJobRetriedFor / time.Second), DelayReason: s.DelayReason,
 		LastAttemptJob: s.LastAttemptJob, LastAttemptWorker: s.LastAttemptWorker, JudgesWorkers: true,
 		WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
 		Jobs: &protocolv1.JobCounts{

@@ -3910,6 +3910,8 @@ type FlowStats struct {
 	EvictedResults int64 `protobuf:"varint,84,opt,name=evicted_results,json=evictedResults,proto3" json:"evicted_results,omitempty"`
 	// failing_job is the id of an unfinished job that has failed three attempts or more.
 	FailingJob string `protobuf:"bytes,85,opt,name=failing_job,json=failingJob,proto3" json:"failing_job,omitempty"`
+	// failing_job_retry_seconds estimates how long its remaining attempts last. It is 0 without a limit.
+	FailingJobRetrySeconds int64 `protobuf:"varint,101,opt,name=failing_job_retry_seconds,json=failingJobRetrySeconds,proto3" json:"failing_job_retry_seconds,omitempty"`
 	// operator_unreachable is set once the producer has had no connection to the operator for 30 seconds.
 	OperatorUnreachable bool `protobuf:"varint,86,opt,name=operator_unreachable,json=operatorUnreachable,proto3" json:"operator_unreachable,omitempty"`
 	// revisions are sorted by pool and name. reports_revisions is false in the reports of earlier releases.
@@ -4431,6 +4433,13 @@ func (x *FlowStats) GetFailingJob() string {
 		return x.FailingJob
 	}
 	return ""
+}
+
+func (x *FlowStats) GetFailingJobRetrySeconds() int64 {
+	if x != nil {
+		return x.FailingJobRetrySeconds
+	}
+	return 0
 }
 
 func (x *FlowStats) GetOperatorUnreachable() bool {
@@ -6673,7 +6682,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xbb\x19\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xf6\x19\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -6751,7 +6760,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0flargest_batches\x18S \x03(\v2\x19.workpulling.v1.BatchSizeR\x0elargestBatches\x12'\n" +
 	"\x0fevicted_results\x18T \x01(\x03R\x0eevictedResults\x12\x1f\n" +
 	"\vfailing_job\x18U \x01(\tR\n" +
-	"failingJob\x121\n" +
+	"failingJob\x129\n" +
+	"\x19failing_job_retry_seconds\x18e \x01(\x03R\x16failingJobRetrySeconds\x121\n" +
 	"\x14operator_unreachable\x18V \x01(\bR\x13operatorUnreachable\x12<\n" +
 	"\trevisions\x18_ \x03(\v2\x1e.workpulling.v1.RevisionRecordR\trevisions\x12+\n" +
 	"\x11reports_revisions\x18` \x01(\bR\x10reportsRevisions\x12L\n" +

@@ -1,6 +1,7 @@
 package failures
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -89,11 +90,11 @@ func (p *Policy) MaxAttempts(j *Job) int {
 	if j.collateral {
 		return p.cfg.MaxAttempts
 	}
-	return p.ownLimit(j)
+	return p.OwnLimit(j)
 }
 
-// ownLimit returns the limit for a failure of the job itself: the lower of its flow's and its handler's.
-func (p *Policy) ownLimit(j *Job) int {
+// OwnLimit returns the limit for a failure of the job itself: the lower of its flow's and its handler's.
+func (p *Policy) OwnLimit(j *Job) int {
 	if own := int(j.maxAttempts); own > 0 && (own < p.cfg.MaxAttempts || p.cfg.MaxAttempts == 0) {
 		return own
 	}
@@ -102,12 +103,15 @@ func (p *Policy) ownLimit(j *Job) int {
 
 // isLastAttempt also holds beyond the handler's limit, where collateral failures can take a job.
 func (p *Policy) isLastAttempt(j *Job, used int32) bool {
-	limit := p.ownLimit(j)
+	limit := p.OwnLimit(j)
 	return limit > 0 && int(used) >= limit-1
 }
 
 // Count returns how often the job has failed.
 func (j *Job) Count() int { return j.count }
+
+// LongestTry returns the longest time that a failed retry, or else the first try, spent in the handler.
+func (j *Job) LongestTry() time.Duration { return cmp.Or(j.longestRetry, j.firstTook) }
 
 // OwnFailures is Count, or 0 while no failure is known to be the job's own: its first two crashes may
 // have been caused by another job.
