@@ -50,7 +50,7 @@ func TestInitWritesAProjectThatRuns(t *testing.T) {
 			code, out := runInit(t, dir, "--language", language)
 			s.Expect(code).To(gomega.BeZero(), out)
 			s.Expect(out).To(gomega.ContainSubstring("cd '" + dir + "'\n"))
-			edit(s.WithT, filepath.Join(dir, "flow.yaml"), "maxAttempts: 5", "maxAttempts: 1")
+			edit(s.WithT, filepath.Join(dir, "flow.yaml"), "spec:\n", "spec:\n  redelivery: {maxAttempts: 1}\n")
 			failure := failures[language]
 			edit(s.WithT, filepath.Join(dir, failure.file), failure.before, failure.code+failure.before)
 			if language == "go" {
@@ -77,6 +77,14 @@ func TestInitWritesAProjectThatRuns(t *testing.T) {
 	}
 }
 
+func TestInitRefusesTasksForACommand(t *testing.T) {
+	g, dir := gomega.NewWithT(t), t.TempDir()
+	code, out := runInit(t, dir, "--name", "shop", "--tasks", "--language", "command")
+	g.Expect(code).To(gomega.Equal(exitUsage))
+	g.Expect(out).To(gomega.ContainSubstring("--tasks needs --language"))
+	g.Expect(os.ReadDir(dir)).To(gomega.BeEmpty())
+}
+
 func TestInitOverwritesNothing(t *testing.T) {
 	for _, tc := range []struct {
 		mine  string
@@ -84,6 +92,7 @@ func TestInitOverwritesNothing(t *testing.T) {
 	}{
 		{"app.py", nil},
 		{"app.py", []string{"--sdk"}},
+		{"test_app.py", []string{"--tasks"}},
 		{"workpulling", []string{"--sdk"}},
 		{"workpulling/notes.txt", []string{"--sdk"}},
 	} {

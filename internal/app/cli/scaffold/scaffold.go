@@ -1,4 +1,4 @@
-// Package scaffold writes the files of a new project: a flow, a pool and a handler.
+// Package scaffold writes the files of a new project: a flow, a pool, and a handler or tasks.
 //
 // Invariants:
 //   - No existing file is changed, and after an error no new file is left.
@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -44,7 +45,10 @@ func HasSDK(language string) bool { return sdkPatterns[language] != nil }
 type Project struct {
 	// Name is that of the flow and the pool, and Language one of Languages.
 	Name, Language string
-	SDK            bool
+	// SDK copies the language's SDK into the project.
+	SDK bool
+	// Tasks writes an app with tasks instead of one handler. It needs SDK, except in Go.
+	Tasks bool
 	// Program is how the user calls the CLI.
 	Program string
 }
@@ -94,20 +98,36 @@ func (p Project) Write(dir string) (names []string, err error) {
 	return names, nil
 }
 
-func (p Project) files() (files []file, err error) {
+// sources returns the template of each file. A template replaces one of the same name in a more general directory.
+func (p Project) sources() map[string]string {
 	own := p.Language
 	if p.SDK {
 		own += "-sdk"
 	}
-	for _, dir := range []string{"templates/common/", "templates/" + own + "/"} {
+	dirs := []string{"templates/common/", "templates/" + own + "/"}
+	if p.Tasks {
+		dirs = append(dirs, "templates/"+p.Language+"-tasks/")
+	}
+	sources := map[string]string{}
+	for _, dir := range dirs {
 		top, _ := fs.Glob(templates, dir+"*.tmpl") // the patterns are valid
 		nested, _ := fs.Glob(templates, dir+"*/*.tmpl")
 		for _, source := range append(top, nested...) {
-			var content bytes.Buffer
-			if err := template.Must(template.ParseFS(templates, source)).Execute(&content, p); err != nil {
-				return nil, err
-			}
-			files = append(files, file{strings.TrimSuffix(strings.TrimPrefix(source, dir), ".tmpl"), content.Bytes()})
+			sources[strings.TrimSuffix(strings.TrimPrefix(source, dir), ".tmpl")] = source
+		}
+	}
+	return sources
+}
+
+func (p Project) files() (files []file, err error) {
+	sourceOf := p.sources()
+	for _, name := range slices.Sorted(maps.Keys(sourceOf)) {
+		var content bytes.Buffer
+		if err := template.Must(template.ParseFS(templates, sourceOf[name])).Execute(&content, p); err != nil {
+			return nil, err
+		}
+		if content.Len() > 0 { // a template that does not apply writes nothing
+			files = append(files, file{name, content.Bytes()})
 		}
 	}
 	if !p.SDK {
