@@ -10,6 +10,12 @@ kind: WorkPullingFlow
 metadata:
   name: shop
 spec:
+  redelivery: # about a day, to outlast an outage
+    maxAttempts: 150
+    backoff:
+      maxMilliseconds: 900000
+  keys:
+    defaultKey: Type # the tasks take turns
   wakeAheadSeconds: 60 # a worker starts this long before a countdown ends
 ---
 apiVersion: workpulling.dev/v1alpha1

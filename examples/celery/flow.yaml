@@ -8,6 +8,10 @@ metadata:
   name: shop
 spec:
   results: {}
+  redelivery: # about a day, to outlast an outage
+    maxAttempts: 150
+    backoff:
+      maxMilliseconds: 900000
   keys:
     defaultKey: Type # tasks take turns, and one that fails is slowed alone
 ---

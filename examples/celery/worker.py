@@ -7,4 +7,4 @@ django.setup()
 
 from shop.tasks import app  # noqa: E402 (models can be imported only after the setup)
 
-app.run()
+app.run(processes=True)

@@ -15,7 +15,7 @@ spec:
   keys:
     maxConcurrency: 1
   redelivery:
-    maxAttempts: 3
+    maxAttempts: 5 # few, because a batch ends only when its bad files have used them
 ---
 apiVersion: workpulling.dev/v1alpha1
 kind: WorkerPool

@@ -8,6 +8,7 @@ kind: WorkPullingFlow
 metadata: {name: shop}
 spec:
   results: {}
+  redelivery: {maxAttempts: 150, backoff: {maxMilliseconds: 900000}} # about a day, to outlast an outage
   keys: {defaultKey: Type} # the tasks take turns
 ---
 apiVersion: workpulling.dev/v1alpha1

@@ -16,7 +16,7 @@ type mail struct {
 
 var send = workpulling.NewTask("send", func(_ context.Context, m mail) (string, error) {
 	return "sent to " + m.To, nil
-}, workpulling.TaskOptions{Attempts: 3})
+})
 
 var square = workpulling.NewTask("square", func(_ context.Context, n int) (int, error) { return n * n, nil })
 

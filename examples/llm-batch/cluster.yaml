@@ -6,7 +6,7 @@ metadata:
   name: llm
 spec:
   redelivery:
-    maxAttempts: 3
+    maxAttempts: 5 # few, because a batch ends only when its bad requests have used them
   results:
     retentionSeconds: 259200
     maxBytes: 536870912

@@ -7,7 +7,7 @@ metadata:
   name: llm
 spec:
   redelivery:
-    maxAttempts: 3
+    maxAttempts: 5 # few, because a batch ends only when its bad requests have used them
   results:
     retentionSeconds: 259200
     maxBytes: 536870912 # 50,000 answers of 10 kB

@@ -6,6 +6,8 @@ kind: WorkPullingFlow
 metadata:
   name: ocr
 spec:
+  redelivery:
+    maxAttempts: 5 # few, because a batch ends only when its bad documents have used them
   results:
     retentionSeconds: 86400
 ---

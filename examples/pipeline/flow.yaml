@@ -16,6 +16,7 @@ metadata:
 spec:
   deduplicationWindowSeconds: 86400 # outlasts the retries of split, and leaves time to redrive it
   payload: {maxBytes: 65536}
+  redelivery: {maxAttempts: 5} # few, because a batch ends only when its bad pages have used them
   results: {retentionSeconds: 86400}
   callback: {url: "https://join-intake/v1/flows/join/jobs", events: Batches}
 ---
