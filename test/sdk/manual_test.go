@@ -29,7 +29,6 @@ var (
 
 // TestManual follows pages as a reader would. Each part is a page, and optionally the heading at which to stop.
 func TestManual(t *testing.T) {
-	t.Setenv("PATH", filepath.Dir(absolute(t, *binary))+":"+os.Getenv("PATH"))
 	t.Setenv("PYTHONPATH", absolute(t, "../../sdk/python/src"))
 	for name, parts := range map[string][]string{
 		"README": {"README.md"},
@@ -38,7 +37,7 @@ func TestManual(t *testing.T) {
 			"docs/guides/scheduling.md ## Delay a job", "docs/guides/retries.md ### Selecting",
 		},
 		"writing-apps": {"docs/guides/writing-apps.md ## The request"},
-		"tasks":        {"docs/guides/tasks.md ## Names", "docs/guides/testing.md ## Run captured"},
+		"tasks":        {"docs/guides/tasks.md ## In Django", "docs/guides/testing.md ## Run captured"},
 		"standalone":   {"docs/guides/standalone.md ### Other examples"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -61,6 +60,8 @@ type reader struct {
 	run       *testkit.Process
 	watches   bool
 	log       string // the file with the run's output
+	// environment is that of each command, or nil for the test's own.
+	environment []string
 }
 
 func (r *reader) follow(page, end string) {
@@ -84,9 +85,25 @@ func (r *reader) follow(page, end string) {
 		case "console":
 			r.compare(code)
 		default:
-			r.save(code)
+			if excerpt, found := strings.CutPrefix(code, "# part of "); found {
+				r.findExcerpt(excerpt)
+			} else if !strings.HasPrefix(code, "spec:\n") { // a few fields are not a file
+				r.save(code)
+			}
 		}
 	}
+}
+
+// findExcerpt checks that the file named in the first line has the other lines.
+func (r *reader) findExcerpt(excerpt string) {
+	name, code, _ := strings.Cut(excerpt, "\n")
+	r.Expect(os.ReadFile(filepath.Join(r.dir, name))).To(MatchRegexp(`(?s)` + patternOf(code)))
+}
+
+// patternOf returns a regular expression for text in which "…" stands for any text, and white space has any width.
+func patternOf(text string) string {
+	quoted := regexp.QuoteMeta(strings.Join(strings.Fields(text), " "))
+	return strings.NewReplacer("…", ".*", " ", `\s+`).Replace(quoted)
 }
 
 // save writes a block to the file that its first line names, and waits until a run that watches it has noticed.
@@ -117,6 +134,7 @@ func (r *reader) enter(command string) string {
 		var stderr bytes.Buffer
 		cmd := exec.Command("timeout", "120", "bash", "-o", "pipefail", "-c", r.functions+command)
 		cmd.Dir, cmd.Stderr = r.dir, &stderr
+		cmd.Env = r.environment
 		out, err := cmd.Output()
 		r.Expect(err).NotTo(HaveOccurred(), "%s\n%s%s", command, out, &stderr)
 		return string(out)
@@ -137,17 +155,17 @@ func (r *reader) startRun(command string) {
 	// The ports are free ones, so that the pages can run side by side.
 	cmd := exec.Command("bash", "-c", "exec "+command+` --listen 127.0.0.1:0 --console 127.0.0.1:0 >"$0" 2>&1`, r.log)
 	cmd.Dir = r.dir
+	cmd.Env = r.environment
 	r.run = testkit.Spawn(r.t, cmd)
 	r.awaitLog("127.0.0.1:")
 }
 
-// compare runs the commands after "$ ", and matches the lines below each, where "…" stands for any text.
+// compare runs the commands after "$ ", and matches the lines below each.
 func (r *reader) compare(transcript string) {
 	for _, step := range strings.Split("\n"+strings.ReplaceAll(transcript, "\n> ", "\r"), "\n$ ")[1:] {
 		command, output, _ := strings.Cut(step, "\n")
 		command = strings.ReplaceAll(command, "\r", "\n")
-		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.Join(strings.Fields(output), " ")), "…", ".*")
-		matches := MatchRegexp(`(?s)^` + strings.ReplaceAll(pattern, " ", `\s+`) + `\s*$`) // columns have any width
+		matches := MatchRegexp(`(?s)^` + patternOf(output) + `\s*$`)
 		if readOnly.MatchString(command) {
 			r.Eventually(r.enter, testkit.Timeout).WithArguments(command).Should(matches, command)
 		} else {

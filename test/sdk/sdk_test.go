@@ -5,6 +5,7 @@ package sdk
 import (
 	"flag"
 	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -29,6 +30,14 @@ func TestMain(m *testing.M) {
 		return
 	}
 	testkit.UseKubeconfig("") // the manual's commands prefer a cluster to a run
+	flag.Parse()
+	programs, err := filepath.Abs(filepath.Dir(*binary))
+	if err == nil {
+		err = os.Setenv("PATH", programs+":"+os.Getenv("PATH"))
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
 	m.Run()
 }
 

@@ -8,7 +8,7 @@ import type { Attempt } from "./job.js";
 export interface LimitOptions {
   /** The attempts after which a failing job becomes a dead letter, if the flow allows more. */
   attempts?: number;
-  /** The seconds that an attempt may take, if the pool allows more. The timeout of submit limits only that call. */
+  /** The seconds that an attempt may take, in place of the pool's. The timeout of submit limits only that call. */
   timeout?: number;
   /** The first and the longest pause before a retry, in seconds. */
   backoff?: readonly [first: number, longest: number];
