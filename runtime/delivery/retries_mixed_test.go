@@ -115,6 +115,23 @@ func TestRetriesOfOneTaskDoNotHoldUpAnother(t *testing.T) {
 	}
 }
 
+func TestRetriesOfAFailingTaskTakeOnlyTheirOwnTurns(t *testing.T) {
+	const failsAfter = 5 * time.Second
+	s := taskApp
+	s.keyByType = true
+	s.workers = 1
+	s.slots = 2
+	r := startRetryRun(t, s)
+	r.app = func(task string, _ protocol.Delivery) (time.Duration, bool) {
+		return map[string]time.Duration{"long": time.Hour, "short": quickCall, "bad": failsAfter}[task], task != "bad"
+	}
+	r.storeAs("long", "export", "", 1) // it holds the task's share of the slots
+	r.store("bad", 200)
+	r.wait(2 * time.Minute)
+	r.storeAs("short", "export", "", 1)
+	atMost(t, "wait", r.until(time.Hour, func() bool { return r.succeeded == 2 }), 2*failsAfter)
+}
+
 func TestRetriesKeepADeclaredBackoff(t *testing.T) {
 	var setups []retrySetup
 	for _, initial := range []time.Duration{10 * time.Second, 10 * time.Minute} {
