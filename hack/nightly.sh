@@ -73,7 +73,7 @@ e2e e2e-features "!elastic && !($faults)"
 step sources make test-sources
 step rabbitmq4 make test-rabbitmq4
 step console make test-console
-step sdk make test-sdk
+step sdk make test-sdk ARGS=-slow
 step examples make test-examples test-celery
 step monitoring make test-monitoring
 step install make test-install test-image-size
