@@ -32,7 +32,7 @@ ROOT = HERE.parents[1]
 PYTHON = [sys.executable, str(HERE / "sides.py")]
 NODE = ["node", "--import", "tsx", str(HERE / "sides.ts")]
 # Ours, its peer, and the goal for the ratio of their jobs per second.
-PAIRS = [("python", "celery", 2), ("typescript", "bullmq", 1)]
+PAIRS = [("python", "celery", 2), ("python-processes", "celery-prefork", 2), ("typescript", "bullmq", 1)]
 BROKERS = ["celery-workpulling", "celery-redis", "celery-rabbitmq"]
 SYSTEMS = [name for pair in PAIRS for name in pair[:2]] + BROKERS
 START_GOAL_MS = 100
@@ -104,19 +104,26 @@ def kill(process: subprocess.Popen[str]) -> None:
 
 def cpu_seconds(pid: int) -> Iterator[tuple[str, float]]:
     """Yields the name and the CPU time of a process and of each descendant."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        name, _, fields = Path(f"/proc/{pid}/stat").read_text().partition("(")[2].rpartition(")")
-        yield name, sum(map(int, fields.split()[11:13])) / os.sysconf("SC_CLK_TCK")
-        for children in Path(f"/proc/{pid}/task").glob("*/children"):
-            for child in children.read_text().split():
-                yield from cpu_seconds(int(child))
+    usage, children = {}, collections.defaultdict(list)
+    for process in map(int, filter(str.isdigit, os.listdir("/proc"))):  # not every kernel lists a process's children
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            name, _, rest = Path(f"/proc/{process}/stat").read_text().partition("(")[2].rpartition(")")
+            fields = rest.split()
+            usage[process] = name, sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
+            children[int(fields[1])].append(process)
+    pending = [pid] if pid in usage else []
+    while pending:
+        process = pending.pop()
+        yield usage[process]
+        pending += children[process]
 
 
 def start_workpulling(system: System, flags: argparse.Namespace) -> None:
     side, concurrency = (
-        (PYTHON, flags.python_concurrency) if system.name == "python" else (NODE, flags.node_concurrency)
+        (PYTHON, flags.python_concurrency) if system.name.startswith("python") else (NODE, flags.node_concurrency)
     )
-    start_flow(system, flags, [*side, "workpulling", "worker"], concurrency)
+    role = "processes" if system.name == "python-processes" else "worker"
+    start_flow(system, flags, [*side, "workpulling", role], concurrency)
     system.start(*side, "workpulling", "client", client=True)
 
 
@@ -162,7 +169,7 @@ def start_rabbitmq(system: System) -> None:
 
 
 def start_celery(system: System, flags: argparse.Namespace) -> None:
-    pool = "prefork" if system.name in BROKERS else flags.celery_pool
+    pool = flags.celery_pool if system.name == "celery" else "prefork"
     system.env |= {
         "BENCH_SUBMITTERS": str(flags.celery_submitters),
         "BENCH_WORKER_OPTIONS": f"--pool={pool} --concurrency={flags.python_concurrency} "
@@ -250,8 +257,9 @@ def main() -> None:
         ("--python-concurrency", 8, "jobs that the Python and the Celery worker run at once"),
         ("--node-concurrency", 100, "jobs that the TypeScript and the BullMQ worker run at once"),
         ("--prefetch", 512, "jobs that a worker may hold; BullMQ has no such setting"),
-        ("--celery-pool", "threads", "Celery's pool in the first table"),
+        ("--celery-pool", "threads", "the pool of the system celery"),
         ("--celery-submitters", 8, "threads that each submit a group"),
+        ("--compute-ms", 0, "CPU time of each Python job; 100 gives 10 jobs/s for each core in use"),
         ("--bullmq-chunk", 1000, "jobs of one addBulk"),
         ("--workpulling", ROOT / "bin/workpulling", "the program"),
     ]:
@@ -260,6 +268,7 @@ def main() -> None:
     if min(flags.jobs, flags.broker_jobs) < 2 or min(flags.rounds, flags.singles) < 1:
         parser.error("--jobs and --broker-jobs must be at least 2, and --rounds and --singles at least 1")
 
+    os.environ["BENCH_COMPUTE_MS"] = str(flags.compute_ms)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are stopped
     with contextlib.ExitStack() as stack:
         systems = {name: System(name, stack) for name in SYSTEMS if name in flags.only}

@@ -1,4 +1,4 @@
-"""sides.py workpulling|celery worker|client is one process of bench.py, which sets its environment.
+"""sides.py workpulling|celery worker|processes|client is one process of bench.py, which sets its environment.
 
 A job returns its payload, a number. A client reads "JOBS CALLS" from each line of its input. It runs CALLS batches of
 JOBS jobs, one after the other, and prints the seconds that each took. Where Celery's brokers are compared, a single
@@ -13,8 +13,14 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+COMPUTE_SECONDS = int(os.environ["BENCH_COMPUTE_MS"]) / 1000
+
 
 def echo(number: int) -> int:
+    if COMPUTE_SECONDS:
+        end = time.thread_time() + COMPUTE_SECONDS
+        while time.thread_time() < end:
+            sum(range(10_000))
     return number
 
 
@@ -46,8 +52,8 @@ def measure(
 def workpulling(role: str) -> None:
     from workpulling import Client, worker
 
-    if role == "worker":
-        return worker(echo).run()
+    if role != "client":
+        return worker(echo).run(processes=role == "processes")
     client = Client("bench", socket=os.environ["BENCH_ADDRESS"])
     measure(lambda number: client.submit(number).result(), lambda numbers: list(client.map(numbers)))
 
