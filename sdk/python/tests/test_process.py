@@ -10,6 +10,8 @@ import httpx
 import pytest
 from test_client import intake
 
+from workpulling._server import server_config
+
 PROGRAM = """
 import functools, multiprocessing, sqlite3, time, workpulling
 workpulling._worker._WATCH_AFTER = 60  # there is no sidecar
@@ -140,3 +142,7 @@ def test_the_worker_imports_nothing_while_a_handler_could_fork():
         for step, headers in (("fail", job), ("poll", job), ("resume", job | {"workpulling-checkpoint-bytes": "1"})):
             answer = http.post(f"http://127.0.0.1:{port}", headers=headers, content=step)
     assert answer.json() == []
+
+
+def test_the_server_keeps_an_idle_connection_for_longer_than_a_handler_can_block():
+    assert server_config(print, 0, log_config=None).timeout_keep_alive > 86400

@@ -5,12 +5,23 @@ import functools
 import io
 import json
 import logging
+import os
 import sys
 from typing import Any
 
-from ._job import running
+from ._job import Job, running
 
 _ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))}
+
+
+def log_to_stderr(line: str, job: Job | None = None) -> None:
+    """Bypasses the app's log handlers."""
+    with contextlib.suppress(OSError):
+        os.write(2, f"{_mark_of(job) if job else ''}{line}\n".encode())
+
+
+def _mark_of(job: Job) -> str:
+    return f"[job {job.id.translate(_ESCAPES)}] "
 
 
 def _mark(line: str, mark: str) -> str:
@@ -67,7 +78,7 @@ def prepare_output() -> None:
         record, job = make_record(*arguments, **options), running.get()
         vars(record).setdefault("job_id", job and job.id)
         if job is not None:
-            vars(record)["_job_mark"] = f"[job {job.id.translate(_ESCAPES)}] "
+            vars(record)["_job_mark"] = _mark_of(job)
             kind: type = type(record)
             record.__class__ = _marking(kind)
             record.stack_info = record.stack_info  # marks it

@@ -1,11 +1,13 @@
 """The main process of run(processes=True). It passes each job to a free child, and stops those whose attempt is over.
 
-It has no thread and no event loop, and runs no task, so it can fork at any time.
+It must be able to fork at any time, so it has no thread and no event loop, and runs none of the app's code. That
+includes log handlers: Sentry's would start a thread, and open a connection that later children would share.
 """
 
 import collections
 import contextlib
 import dataclasses
+import faulthandler
 import http.client
 import json
 import math
@@ -23,7 +25,8 @@ from . import _guard
 from ._answer import Answer, answer_unless_job
 from ._child import LAST_ANSWER, Runner
 from ._forking import flush_output, prepare_to_fork
-from ._job import Job, log, running
+from ._job import Job
+from ._logs import log_to_stderr
 from ._server import JOB_SECONDS, exit_after_main_thread
 from ._stream import Message, Stream, encode
 
@@ -36,8 +39,6 @@ _CANCEL_GRACE = 10
 _EXIT_GRACE = 5
 _MAX_WAIT_SECONDS = 1  # for a child, because the job's timeout already runs
 _MAX_BACKOFF_SECONDS = 30
-_NO_CHILD = b"the worker has no process ready for the job"
-_DELAY = encode(Answer(503, _NO_CHILD, headers=((b"retry-after", b"1"), (b"workpulling-reason", _NO_CHILD))))
 
 
 class _Request(NamedTuple):
@@ -95,6 +96,7 @@ class Supervisor:
                 self._selector.register(listener, selectors.EVENT_READ, lambda: self._accept(listener))
             while self._children or self._shutdown_at is None:
                 self._step()
+            faulthandler.dump_traceback_later(_EXIT_GRACE, exit=True, file=2)  # limits the program's own cleanup
         finally:
             self._delay_waiting(math.inf)
             self._close_sockets()
@@ -136,7 +138,8 @@ class Supervisor:
 
     def _delay_waiting(self, arrived_before: float) -> None:
         while self._waiting and self._waiting[0].arrived <= arrived_before:
-            self._waiting.popleft().sidecar.send(_DELAY)
+            delay = _own_answer(503, "the worker has no process ready for the job", (b"retry-after", b"1"))
+            self._waiting.popleft().sidecar.send(delay)
 
     def _dispatch(self, now: float) -> None:
         """Needs no limit on the children, because the sidecar sends at most spec.concurrency jobs at once."""
@@ -173,7 +176,7 @@ class Supervisor:
     def _back_off(self, cause: str) -> None:
         if not self._children:
             sys.exit(cause)  # no job runs, and a restart shows the fault in the pool's status
-        log.error("%s; the next process starts in %d s at the earliest", cause, self._backoff)
+        log_to_stderr(f"{cause}; the next process starts in {self._backoff} s at the earliest")
         self._next_fork = time.monotonic() + self._backoff
         self._backoff = min(2 * self._backoff, _MAX_BACKOFF_SECONDS)
 
@@ -205,15 +208,13 @@ class Supervisor:
         ending = "took too long and was killed" if overdue else _describe_exit(code)
         if child.request:
             job = Job(child.request.message.headers)
-            outer = running.set(job)
-            log.error("job %r failed in attempt %d: its process %s", job.id, job.attempt, ending)
-            running.reset(outer)
+            log_to_stderr(f"job {job.id!r} failed in attempt {job.attempt}: its process {ending}", job)
             # The sidecar would take a broken connection for a crash of the whole worker.
-            child.request.sidecar.send(encode(Answer(500, f"the job's process {ending}".encode())))
+            child.request.sidecar.send(_own_answer(500, f"the job's process {ending}"))
         elif child.stopping:
             return
         elif child.started:
-            log.warning("an idle process %s", ending)
+            log_to_stderr(f"an idle process {ending}")
             self._next_fork = time.monotonic() + _CHECK_SECONDS  # its successor may end in the same way
         else:
             self._back_off(f"a starting process {ending}; check the startup hook, which runs in every process")
@@ -228,6 +229,11 @@ class Supervisor:
             child.stop(_TIMEOUT_GRACE)
         elif now >= child.request.arrived + _CHECK_SECONDS and (grace := _grace_if_over(child.request)):
             child.stop(grace)
+
+
+def _own_answer(status: int, reason: str, *headers: tuple[bytes, bytes]) -> bytes:
+    """The reason quotes no payload, so the flow's status and logs may show it."""
+    return encode(Answer(status, headers=((b"workpulling-reason", reason.encode()), *headers)))
 
 
 def _describe_exit(code: int) -> str:

@@ -1,0 +1,179 @@
+"""run(processes=True) under `workpulling run`. Faults of one kind run at once, because each takes seconds."""
+
+import contextlib
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import httpx
+import process_shop
+import pytest
+from test_run import BINARY, TIMEOUT
+
+from workpulling import Client, JobCancelled, JobFailed
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="processes need Linux")
+
+
+def eventually(check):
+    deadline = time.monotonic() + TIMEOUT
+    while not (value := check()):
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+    return value
+
+
+def runs(pid):
+    """A zombie does not count, because not every machine's process 1 reaps orphans."""
+    try:
+        return bool(Path(f"/proc/{pid}/cmdline").read_bytes())
+    except OSError:
+        return False
+
+
+def await_end(pids):
+    eventually(lambda: not any(Path(f"/proc/{pid}").exists() for pid in pids))
+
+
+class Bed(contextlib.ExitStack):
+    """A directory with the tasks' notes, and the programs that run in it."""
+
+    def __init__(self):
+        super().__init__()
+        self.dir = Path(self.enter_context(tempfile.TemporaryDirectory()))
+        self.callback(lambda: print(self.log()))
+        self.callback(eventually, lambda: not any(map(runs, self.notes("workers") + self.notes("startups"))))
+
+    def start(self, *command, **variables):
+        variables["PYTHONPATH"] = os.pathsep.join(sys.path)
+        with open(self.dir / "log", "a") as log:
+            process = subprocess.Popen(command, cwd=self.dir, env=os.environ | variables, stdout=log, stderr=log)
+        self.enter_context(process)
+        self.callback(process.kill)
+        return process
+
+    def log(self):
+        return (self.dir / "log").read_text()
+
+    def notes(self, name):
+        path = self.dir / name
+        return list(map(int, path.read_text().split())) if path.exists() else []
+
+    def noted(self, name):
+        return eventually(lambda: self.notes(name))
+
+
+class Shop(Bed):
+    def __init__(self, concurrency=8):
+        super().__init__()
+        container = {"name": "app", "image": "app.invalid/none", "command": [sys.executable, process_shop.__file__]}
+        template = {"spec": {"containers": [container]}}
+        specs = {
+            "WorkPullingFlow": {"results": {}},
+            "WorkerPool": {"flows": ["shop"], "replicas": 1, "concurrency": concurrency, "template": template},
+        }
+        common = {"apiVersion": "workpulling.dev/v1alpha1", "metadata": {"name": "shop"}}
+        manifests = (json.dumps(common | {"kind": kind, "spec": spec}) for kind, spec in specs.items())
+        (self.dir / "flow.yaml").write_text("\n---\n".join(manifests))
+        self.run = self.start(BINARY, "run", "-f", "flow.yaml", "--listen=none", "--data=data")
+        intake = self.dir / "data/run/intake.sock"
+        eventually(intake.exists)  # sooner than the client would retry
+        self.client = Client("shop", socket=str(intake))
+
+    def submit(self, task, **arguments):
+        return self.client.submit(arguments, type=task)
+
+
+@pytest.fixture
+def shop():
+    """Has a healthy job that runs throughout the test, and must not notice it."""
+    with Shop() as shop:
+        neighbour = shop.submit("hold", name="neighbour")
+        shop.noted("neighbour")
+        yield shop
+        assert shop.submit("echo", value="next").result(TIMEOUT) == "next"
+        (shop.dir / "neighbour.end").touch()
+        assert neighbour.result(TIMEOUT) == 1
+        assert len(shop.notes("neighbour")) == len(shop.notes("workers")) == 1
+
+
+def test_a_hang_or_a_crash_fails_only_its_job_and_leaves_no_process(shop):
+    hangs = dict.fromkeys(("sleep", "deaf", "gil", "stopped"), "timeout")
+    crashes = {"segfault": "SIGSEGV", "exit": "exited with code 0", "killed": "SIGKILL"}
+    with pytest.raises(JobFailed, match="MemoryError"):
+        shop.submit("misbehave", name="memory", fault="memory").result(TIMEOUT)
+    jobs = {f: shop.submit("time_out" if f in hangs else "misbehave", name=f, fault=f) for f in hangs | crashes}
+    for fault, reason in (hangs | crashes).items():
+        with pytest.raises(JobFailed, match=reason):
+            jobs[fault].result(TIMEOUT)
+        child, guard, daemon = shop.noted(fault)  # of the only attempt
+        await_end([child, guard, daemon])
+    assert shop.notes("sleep.cleaned")
+    eventually(lambda: "in string_at" in shop.log() and f"[job {jobs['segfault'].id}] " in shop.log())
+
+
+def test_a_cancelled_task_stops_and_has_longer_for_its_cleanup_than_after_a_timeout(shop):
+    jobs = {f: shop.submit("misbehave", name=f, fault=f, cleanup=3) for f in ("sleep", "subprocess", "report")}
+    jobs["async"] = shop.submit("wait", name="async", cleanup=3)
+    for name, job in jobs.items():
+        shop.noted(name)
+        assert job.cancel()
+    for name, job in jobs.items():
+        with pytest.raises(JobCancelled):
+            job.result(TIMEOUT)
+        await_end(shop.notes(name))
+        assert shop.notes(f"{name}.cleaned")[0] in shop.notes("exits")
+
+
+def test_a_process_is_reused_until_it_asks_for_a_replacement_or_dies(shop):
+    await_end([shop.submit("orphan").result(TIMEOUT)])  # a zombie would remain in /proc
+    shop.submit("misbehave", name="leak", fault="replace").result(TIMEOUT)
+    await_end(shop.notes("leak"))
+    assert shop.notes("startups")[1:] == shop.notes("exits") == shop.notes("leak")[:1]
+
+    shop.submit("echo", value=1).result(TIMEOUT)
+    os.kill(shop.notes("startups")[-1], signal.SIGKILL)
+    eventually(lambda: "an idle process was ended by SIGKILL" in shop.log())
+
+
+def test_a_slow_or_failing_startup_costs_no_attempt(shop):
+    for name in ("startup.slow", "startup.fails", "late.end"):
+        (shop.dir / name).touch()
+    job = shop.submit("hold", name="late")
+    eventually(lambda: job.status().phase == "scheduled")
+    assert len(shop.notes("startups")) == 2
+    (shop.dir / "startup.slow").unlink()
+    eventually(lambda: "the next process starts in 1 s" in shop.log())
+    (shop.dir / "startup.fails").unlink()
+    assert job.result(TIMEOUT) == 1
+    assert "OSError: no database" in shop.log()
+
+
+def test_probes_and_stray_requests_need_no_process(shop):
+    address = ("127.0.0.1", shop.notes("ports")[0])
+    with socket.create_connection(address) as stalled, httpx.Client(trust_env=False, timeout=TIMEOUT) as http:
+        stalled.sendall(b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\npart")
+        for header in (b"no colon", b"Content-Length: -1", b"Content-Length: x", b"Transfer-Encoding: chunked"):
+            with socket.create_connection(address, TIMEOUT) as peer:
+                peer.sendall(b"POST / HTTP/1.1\r\n%s\r\n\r\n" % header)
+                assert peer.recv(1) == b""
+        url = "http://{}:{}/healthz".format(*address)
+        answers = [http.get(url), http.post(url), http.post(url, headers={"forwarded": "for=proxy"})]
+    assert [answer.status_code for answer in answers] == [200, 400, 403]
+    assert len(shop.notes("startups")) == 1
+
+
+def test_a_drain_reaches_the_task_and_run_returns():
+    with Shop() as shop:
+        shop.submit("until_drain", name="long")
+        child = shop.noted("long")
+        shop.run.terminate()
+        assert shop.run.wait(TIMEOUT) == 0
+        assert shop.notes("long.drained") == shop.notes("exits") == child
+        assert shop.notes("returned") == shop.notes("workers")
