@@ -145,6 +145,28 @@ func TestAHangingKeyRestartsTheOnlyWorkerOnceAMinute(t *testing.T) {
 	p.equal("calls, dead letters", []any{p.calls, p.ctl.Stats().DeadLetters}, []any{4, 1})
 }
 
+func TestAKeyWhoseHandlersStopAtTheirTimeoutDoesNotHang(t *testing.T) {
+	const timeout, killAfter = 5 * time.Second, 2 * time.Second
+	forSeeds(t, []retrySetup{taskApp}, func(t *testing.T, s retrySetup) {
+		t.Helper()
+		s.keyByType = true
+		s.workers = 1
+		s.limits.Timeout = timeout
+		r := startRetryRun(t, s)
+		r.app = func(task string, _ protocol.Delivery) (time.Duration, bool) {
+			if task == "slow" {
+				return timeout + killAfter, false
+			}
+			return quickCall, true
+		}
+		r.storeAs("slow", "fetch", "", 4)
+		r.wait(30 * time.Second)
+		r.equal("failing keys", r.ctl.Stats().FailingKeys, 1)
+		r.storeAs("good", "fetch", "", 1)
+		atMost(t, "wait", r.until(time.Hour, func() bool { return r.succeeded == 2 }), timeout+killAfter)
+	})
+}
+
 func TestAFailingKeyIsVisibleAndRecovers(t *testing.T) {
 	p := newAppPool(t, 2, nil, concurrency(4))
 	p.outage = true

@@ -57,8 +57,9 @@ func (p *pacer) detectLongJobs(now Now, r *roster) {
 // hungAttempts are the abandoned attempts that may still run on one pod. They count against the
 // limits until the pod reports none, because it does not say which of them has ended.
 type hungAttempts struct {
-	pod  *pod
-	keys []protocol.KeyHash
+	restarts bool // the worker has asked for a restart, or has lost its binding
+	pod      *pod
+	keys     []protocol.KeyHash
 }
 
 // paceWindow is how much work a worker may prefetch. It is below recallAfter.
@@ -168,8 +169,10 @@ func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement
 
 // releaseHung frees the limits that abandoned attempts no longer use. Call it when no worker is awaited.
 func (p *pacer) releaseHung() {
-	if len(p.hung) == 0 {
-		return
+	for i, h := range p.hung {
+		if b := h.pod.binding; b == nil || b.reported.Total == 0 || b.reported.RestartWanted {
+			p.hung[i].restarts = true
+		}
 	}
 	p.hung = slices.DeleteFunc(p.hung, func(h hungAttempts) bool {
 		// A new binding has not reported its slots yet.
@@ -177,6 +180,9 @@ func (p *pacer) releaseHung() {
 			return false
 		}
 		for _, key := range h.keys {
+			if !h.restarts {
+				p.jobs.backlog.Keys().RecordStop(key)
+			}
 			p.jobs.backlog.VacateKey(key)
 			p.shares.AddAbandoned(p.now, key, -1)
 		}

@@ -56,6 +56,8 @@ func startRetryRun(t *testing.T, s retrySetup) *retryRun {
 			c.HandlerTimeout = 24 * time.Hour
 			c.ResendInterval = 2 * r.setup.heartbeat
 			c.ProducerIdle = 0
+			c.HangPolicy = protocol.HangRestart
+			c.RestartHung = true
 		})
 		r.pool = append(r.pool, &plannedWorker{testWorker: w})
 		w.serve(func(d protocol.Delivery) protocol.Outcome {

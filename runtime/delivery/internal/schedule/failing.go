@@ -44,6 +44,15 @@ func (x *Index) RecordFailure(hash protocol.KeyHash, first, hung bool) bool {
 	return k.failing()
 }
 
+// RecordStop notes that a key's abandoned handler has stopped without a restart, so the key does not hang.
+func (x *Index) RecordStop(hash protocol.KeyHash) {
+	if k := x.lookUp(hash); k != nil {
+		x.beginEdit(k.id)
+		k.hangs = false
+		x.endEdit(k)
+	}
+}
+
 // RecordSuccess forgets the failures of a key, and reports whether it was failing.
 func (x *Index) RecordSuccess(hash protocol.KeyHash) bool {
 	k := x.lookUp(hash)
