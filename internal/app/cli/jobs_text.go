@@ -36,6 +36,17 @@ func unusualPriority(job client.Job) string {
 	return job.Priority
 }
 
+func retriesEndText(job client.Job) string {
+	if job.RetriesEnd.IsZero() {
+		return ""
+	}
+	left := "in " + flowstate.Roughly(time.Until(job.RetriesEnd))
+	if n := len(job.History); n > 0 && job.History[n-1].Number > job.Attempts && job.History[n-1].Reason == job.LastFailure.Reason {
+		return left + " if other jobs succeed; its last failure used no attempt, because they fail too"
+	}
+	return left + ", or later if a pause or full slots delay them"
+}
+
 func describeJob(job client.Job) string {
 	state := jobjson.Word(cmp.Or(job.Phase, job.State)) + unlessZero(" (%s)", job.BlockedBy)
 	if job.CancelRequested {
@@ -60,9 +71,7 @@ func describeJob(job client.Job) string {
 	}
 	t.addField("Expires", moment(job.Expires))
 	t.addField("Next try", moment(job.NextTry))
-	if !job.RetriesEnd.IsZero() {
-		t.addField("Retries end", "in "+flowstate.Roughly(time.Until(job.RetriesEnd))+", or later if a pause or full slots delay them")
-	}
+	t.addField("Retries end", retriesEndText(job))
 	t.addField("Failures", unlessZero("%d", job.Attempts))
 	if len(job.History) == 0 && job.LastFailure.Reason != job.Reason {
 		t.addField("Last failure", job.LastFailure.Reason)

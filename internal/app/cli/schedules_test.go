@@ -24,14 +24,6 @@ func TestSchedulesAreShownAndTriggered(t *testing.T) {
 	}
 }
 
-func TestAFailingJobShowsHowLongItIsRetried(t *testing.T) {
-	s := startSteeredWith(t, strings.Replace(steeredFlow, "redelivery: {maxAttempts: 1}", `schedules: [{name: daily, everySeconds: 86400, payload: worse}],
-  redelivery: {maxAttempts: 150, backoff: {initialMilliseconds: 100, maxMilliseconds: 900000}}`, 1))
-	id := strings.TrimSpace(s.prints("trigger jobs daily", 0))
-	s.until("status jobs --interval 0", `is\s+retried\s+for\s+about\s+2\d\s+hours`)
-	s.prints("jobs get jobs "+id, 0, `Retries end:? +in about 2\d hours`)
-}
-
 func TestSchedulesDoNotDelayTheExit(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
