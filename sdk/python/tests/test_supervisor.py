@@ -115,6 +115,7 @@ def test_a_hang_or_a_crash_fails_only_its_job_and_leaves_no_process(shop):
         child, guard, daemon = shop.noted(fault)  # of the only attempt
         await_end([child, guard, daemon])
     assert shop.notes("sleep.cleaned")
+    eventually(lambda: '"sleep": lambda: time.sleep(600)' in shop.log())
     eventually(lambda: "in string_at" in shop.log() and f"[job {jobs['segfault'].id}] " in shop.log())
 
 

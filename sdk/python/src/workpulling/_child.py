@@ -84,6 +84,8 @@ class Runner:
         body = await reader.readexactly(length)
         self._job = job = Job(headers)
         answer = await asyncio.create_task(self._service._serve_job(body, job))  # with its own context variables
+        if job._cancelled and answer.status == 500:  # the traceback shows where a task that timed out was waiting
+            log.warning("job %r was stopped in attempt %d", job.id, job.attempt, exc_info=answer.error)
         # An interrupted task may have left locks, threads or subprocesses behind.
         if job._cancelled or job._replaces_worker:
             self._exiting = True
