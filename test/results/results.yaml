@@ -448,6 +448,16 @@ sdk: |
   | TypeScript SDK | 100 | 4,600 | 3.0 ms |
   | BullMQ 6.9 on Redis 8.8, with `appendfsync always` | 100 | 2,200 | 3.3 ms |
   | **Ratio** | | **2.2** (1.6 to 3.2) | **1.00** (0.69 to 1.38) |
+sdk-processes: |
+  `make bench-sdk ARGS='--only python-processes celery-prefork --rounds 5 --jobs 3000 --singles 100'` at commit 17ab1802, on two cores of an Intel Xeon.
+
+  | System | Jobs at once | Jobs/s | Median time from submit to result |
+  |---|---|---|---|
+  | Python SDK with `processes=True` | 8 | 2,300 | 3.8 ms |
+  | Celery's prefork pool on the same RabbitMQ | 8 | 300 | 6.3 ms |
+  | **Ratio** | | **7.5** (5.1 to 8.0) | **0.63** (0.58 to 0.73) |
+
+  With `--only python python-processes --compute-ms 100 --rounds 3 --jobs 40`, each job computes for 100 ms. Processes then finish 19 jobs a second, and threads 10.
 seeds: |
   `make sweep SEEDS=20000` at commit 9114b33201b6, 2 cores, load average 14.73.
 
