@@ -78,9 +78,7 @@ func (d *dispatcher) nextJob(now Now) *job {
 		if !d.mayStart(now) { // the key may hold fewer slots by the time that a job can start
 			break
 		}
-		yielded := backlog.Yield(j, func(other protocol.KeyHash) bool {
-			return shares.Held(now, other) < held && !backlog.Failing(other) // its retries could take every turn for a day
-		})
+		yielded := backlog.Yield(j, func(other protocol.KeyHash) bool { return shares.Held(now, other) < held })
 		next := backlog.Next()
 		if !yielded || next == j {
 			break

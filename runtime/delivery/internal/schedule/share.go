@@ -1,6 +1,10 @@
 package schedule
 
-import "github.com/workpulling/workpulling/runtime/protocol"
+import (
+	"cmp"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // ActiveKeys counts the keys that have a runnable job or are occupied.
 func (x *Index) ActiveKeys() int { return x.sums.active }
@@ -8,11 +12,15 @@ func (x *Index) ActiveKeys() int { return x.sums.active }
 // Yield gives up the present turn, which a key has at a priority, if deserves is true for another key
 // with a runnable job of that priority or a higher one. It returns false if a short search finds none.
 // plain is as in Next.
+//
+// A failing key alone causes no yield, because its retries could take every turn for a day. It keeps
+// its own turn when a key behind it causes one.
 func (x *Index) Yield(hash protocol.KeyHash, p protocol.Priority, plain bool, deserves func(protocol.KeyHash) bool) bool {
 	own := classOf(p)
 	for higher := range own + 1 {
 		c := own - higher
 		t := &x.turns[c]
+		var first keyID
 		for id, n := t.front, 0; n < min(t.keys, scanLimit); id, n = x.keys.at(id).rings[c].next, n+1 {
 			k := x.keys.at(id)
 			if !x.canStart(k, c, plain) {
@@ -24,8 +32,12 @@ func (x *Index) Yield(hash protocol.KeyHash, p protocol.Priority, plain bool, de
 				}
 				continue
 			}
+			first = cmp.Or(first, id)
+			if k.failing() {
+				continue
+			}
 			if c == own {
-				t.front = id
+				t.front = first
 			} else {
 				x.turns[own].postpone(weights[own])
 			}
