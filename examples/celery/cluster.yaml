@@ -56,7 +56,7 @@ spec:
         - name: submitter-token
           projected:
             sources:
-              - serviceAccountToken: {audience: workpulling.dev, path: token}
+              - serviceAccountToken: {audience: workpulling.dev, path: token, expirationSeconds: 86400} # not renewed during a node drain
         - name: mail
           persistentVolumeClaim: {claimName: mail}
 ---

@@ -18,6 +18,10 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
+// poolTokenSeconds lets a job submit late in a node drain. The kubelet renews a token at 80% of its
+// life, but not for a terminating pod. EKS allows no more than a day.
+const poolTokenSeconds = 24 * 3600
+
 // planPool checks that a pool keeps its flows, and plans its patch. object is the pool as it was read.
 func (p *Plan) planPool(ctx context.Context, r reader, object map[string]any) error {
 	p.pool = &v1alpha1.WorkerPool{}
@@ -108,7 +112,7 @@ func (p *Plan) poolVolumes() (token, ca *corev1.Volume) {
 	token, ca = &corev1.Volume{}, &corev1.Volume{}
 	token.Name, ca.Name = p.Kind.volumeNames()
 	token.Projected = &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
-		Audience: runtimeconfig.TokenAudience, ExpirationSeconds: ptr.To[int64](tokenSeconds), Path: path.Base(runtimeconfig.TokenFile),
+		Audience: runtimeconfig.TokenAudience, ExpirationSeconds: ptr.To[int64](poolTokenSeconds), Path: path.Base(runtimeconfig.TokenFile),
 	}}}}
 	ca.ConfigMap = &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: runtimeconfig.CAConfigMapName}}
 	return token, ca

@@ -97,6 +97,7 @@ func TestPatchedPoolHasTheFilesOfTheSDKs(t *testing.T) {
 		}
 		g.Expect(held[mountAt(app, runtimeconfig.TokenDir).Name]).To(gomega.Equal("true false"))
 		g.Expect(held[mountAt(app, runtimeconfig.CADir).Name]).To(gomega.Equal("false true"))
+		g.Expect(first).To(gomega.ContainSubstring(`"expirationSeconds":86400`))
 		g.Expect(mountAt(app, "/data") != nil).To(gomega.Equal(strings.Contains(pod, "/data")))
 
 		granted := strings.Split(heredoc.FindStringSubmatch(first)[1], "\n---\n")
