@@ -14,7 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/producer/flowreport"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -28,7 +28,7 @@ const (
 )
 
 // report is the answer of a producer's status route.
-type report jobjson.Status
+type report flowreport.Status
 
 func (r *report) live() *Live {
 	return &Live{

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/workpulling/workpulling/internal/producer/flowreport"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -18,7 +19,7 @@ type ProgressReporter interface {
 
 // adapt returns what the job service calls for a flow. producer is nil if the flow has none.
 func adapt(flow Flow, producer *endpoint.Producer) jobs.Flow {
-	_, isSidecar := flow.(jobs.Reporter)
+	_, isSidecar := flow.(flowreport.Reporter)
 	if producer != nil && (isSidecar || flow == producer) {
 		return producer
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/producer/flowreport"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -40,7 +41,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if err != nil {
 		return err
 	}
-	view := jobjson.Status{
+	view := flowreport.Status{
 		State: report.State, Session: stats.Session, Problems: append([]flowstate.Problem{}, flow.Problems(report)...),
 		Stall: report.StallMessage, CallbackFailure: report.CallbackMessage, PendingCallbacks: report.PendingCallbacks,
 		Totals: jobjson.Totals{
@@ -86,7 +87,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 
 // report returns the report that the operator gets too, or as much of it as the Flow can give.
 func (i *Intake) report(ctx context.Context, stats endpoint.ProducerStats) (flowstate.Flow, *protocolv1.FlowStats, error) {
-	if host, ok := i.options.Flow.(jobs.Reporter); ok {
+	if host, ok := i.options.Flow.(flowreport.Reporter); ok {
 		flow, report, err := host.Report(ctx)
 		if report.GetState() == runtimeconfig.StateStandby { // it has just lost the queue
 			err = endpoint.ErrUnavailable

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/producer/flowreport"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -22,13 +22,13 @@ var _ interface {
 	intake.Flow
 	intake.ProgressReporter
 	intake.ProducerSource
-	jobs.Reporter
+	flowreport.Reporter
 } = flow{}
 
 // Producer implements intake.ProducerSource.
 func (f flow) Producer() *endpoint.Producer { return f.member.producer() }
 
-// Report implements jobs.Reporter.
+// Report implements flowreport.Reporter.
 func (f flow) Report(ctx context.Context) (flowstate.Flow, *protocolv1.FlowStats, error) {
 	document := f.member.sources.document()
 	report, err := f.member.report(ctx, document, "")

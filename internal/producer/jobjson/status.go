@@ -1,39 +1,5 @@
 package jobjson
 
-import "github.com/workpulling/workpulling/internal/kube/flowstate"
-
-// Status is the flow at one moment. It is made from memory, without a read of the queue.
-type Status struct {
-	State            string   `json:"state"`
-	Session          string   `json:"session"`
-	Counts           *Counts  `json:"counts,omitempty"`
-	Totals           Totals   `json:"totals"`
-	WaitSeconds      float64  `json:"waitSeconds"`
-	BacklogFull      bool     `json:"backlogFull"`
-	BlockedKeys      int      `json:"blockedKeys"`
-	KeepsResults     bool     `json:"keepsResults"`
-	PendingCallbacks int64    `json:"pendingCallbacks"`
-	Workers          []Worker `json:"workers"`
-	Sources          []Source `json:"sources,omitempty"`
-	LoweredLimits    []string `json:"loweredLimits,omitempty"`
-	// Tasks is nil until a job with a type has run.
-	Tasks     *Tasks     `json:"tasks,omitempty"`
-	Schedules []Schedule `json:"schedules,omitempty"`
-	// SuspendDispatch is the setting in force. It is nil from producers that lack it.
-	SuspendDispatch *bool `json:"suspendDispatch,omitempty"`
-	// IntakeClosed is set while a suspension or a deletion makes the flow refuse new jobs.
-	IntakeClosed bool `json:"intakeClosed,omitempty"`
-	// Problems is nil only from the release f4f183ce, which has the fields below instead.
-	Problems []flowstate.Problem `json:"problems"`
-
-	Failure          string `json:"failure,omitempty"`
-	QueueProblem     string `json:"queueProblem,omitempty"`
-	QueueLacksMemory bool   `json:"queueLacksMemory,omitempty"`
-	QueueFull        bool   `json:"queueFull,omitempty"`
-	Stall            string `json:"stall,omitempty"`
-	CallbackFailure  string `json:"callbackFailure,omitempty"`
-}
-
 // Counts count each unfinished job and dead letter once.
 type Counts struct {
 	Scheduled   int64 `json:"scheduled"`

@@ -2,23 +2,16 @@ package jobs
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
-
-// Reporter is the host of a producer, which adds what it knows to Report.
-type Reporter interface {
-	Report(ctx context.Context) (flowstate.Flow, *protocolv1.FlowStats, error)
-}
 
 // FlowState returns what a producer does as a whole.
 func FlowState(s endpoint.ProducerStats) string {
