@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -105,7 +106,7 @@ func (c jobClient) Result(ctx context.Context, id string) (Output, error) {
 }
 
 // WaitResult is Result, but waits for an unfinished job until ctx ends or the producer stops. Both
-// are ErrUnavailable, after which the call can be repeated.
+// are ErrUnavailable, after which the call can be repeated. If ctx has ended, the error also matches ctx.Err().
 func (c jobClient) WaitResult(ctx context.Context, id string) (Output, error) {
 	for {
 		if output, err := c.result(ctx, id, jobs.MaxWait); !errors.Is(err, ErrNotFinished) {
@@ -286,7 +287,7 @@ type Output struct {
 
 // JobFilter selects one page of jobs. A zero field matches every job.
 type JobFilter struct {
-	// State is a state or a phase.
+	// State is a state or a phase. "succeeded" means StateConfirmed.
 	State State
 	Key   string
 	// IDPrefix is the start of the ID.
@@ -334,7 +335,9 @@ type BulkCancellation struct {
 }
 
 func (f JobFilter) encode() *pb.JobFilter {
-	filter := &pb.JobFilter{State: string(f.State), Key: f.Key, IdPrefix: f.IDPrefix, Type: f.Type, After: f.After, Limit: limit32(f.Limit)}
+	filter := &pb.JobFilter{
+		State: jobjson.CanonicalState(string(f.State)), Key: f.Key, IdPrefix: f.IDPrefix, Type: f.Type, After: f.After, Limit: limit32(f.Limit),
+	}
 	if !f.Since.IsZero() {
 		filter.Since = timestamppb.New(f.Since)
 	}

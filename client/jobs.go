@@ -26,6 +26,7 @@ type Content struct {
 // JobFilter selects jobs. A zero field matches every job.
 type JobFilter struct {
 	// State is a state or a phase. Jobs also takes "retrying", for the unfinished jobs that have failed.
+	// "succeeded" means "confirmed".
 	State string
 	Key   string
 	// IDPrefix is the start of Job.ID. A producer that is too old for it answers ErrInvalid.
@@ -40,7 +41,7 @@ type JobFilter struct {
 }
 
 func (f JobFilter) query() url.Values {
-	return queryOf("state", f.State, "key", f.Key, "id", f.IDPrefix, "type", f.Type, "since", timeText(f.Since))
+	return queryOf("state", jobjson.CanonicalState(f.State), "key", f.Key, "id", f.IDPrefix, "type", f.Type, "since", timeText(f.Since))
 }
 
 // Cancellation counts the jobs of a request to cancel.

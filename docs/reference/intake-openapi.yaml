@@ -1075,8 +1075,8 @@ components:
       description: >-
         Answer when the job is over. If too many callers wait, the answer comes at once. A submission then gets 504. Look-ups and results alternate
         between the answer of a wait that has timed out, and 429 with a Retry-After of 2. Waits may use 75 % of the connections, or 85 % if they last
-        at most 3 s. For a result, the parameter needs no value.
-      schema: {const: confirmed}
+        at most 3 s. For a result, the parameter needs no value. Both values mean the same, but older producers refuse `succeeded`.
+      schema: {enum: [confirmed, succeeded]}
     Timeout:
       name: timeout
       in: query
@@ -1111,7 +1111,8 @@ components:
       in: query
       description: >-
         A list also takes `retrying`, for the unfinished jobs that have failed. A restarted producer forgets the failures that used no attempt.
-      schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {const: retrying}]}
+        `succeeded` means `confirmed`; older producers refuse it.
+      schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {enum: [retrying, succeeded]}]}
     KeyFilter:
       name: key
       in: query

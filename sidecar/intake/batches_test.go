@@ -87,6 +87,7 @@ func operateBatches(t *testing.T, wrap func(http.Handler) http.Handler) {
 		{"alice", "POST batches/may/close", 200, `"state":"closed"`},
 		{"admin", "POST jobs/s|shared/run", 204, ""},
 		{"admin", "GET jobs/s|shared?wait=confirmed", 200, `"confirmed"`},
+		{"admin", "GET jobs/s|shared?wait=succeeded", 200, `"confirmed"`},
 		{"alice", "GET batches/may/results?after=6", 200, `"error":"the job is another account's`},
 		{"reader", "GET batches/alice|may/results?after=6", 200, `"result":"z"`},
 		{"alice", "GET batches/may", 200, `"state":"complete"`},

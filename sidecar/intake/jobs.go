@@ -144,7 +144,8 @@ func filterOf(r *http.Request, defaultLimit, maxLimit int64, allowed ...string) 
 	}
 	since, err := parseTime(query, "since")
 	return endpoint.JobQuery{
-		State: query.Get("state"), Key: query.Get("key"), IDPrefix: query.Get("id"), Type: query.Get("type"), Since: since, After: after, Limit: int(limit),
+		State: jobjson.CanonicalState(query.Get("state")), Key: query.Get("key"), IDPrefix: query.Get("id"), Type: query.Get("type"),
+		Since: since, After: after, Limit: int(limit),
 	}, err
 }
 

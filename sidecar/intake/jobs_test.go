@@ -151,6 +151,7 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 		{"admin", "POST jobs/a/run", 204, ""},
 		{"admin", "GET jobs/a/result?wait", 200, "one"},
 		{"admin", "GET jobs/a/result?wait=confirmed", 200, "one"},
+		{"admin", "GET jobs/a/result?wait=succeeded", 200, "one"},
 		{"admin", "POST jobs/a/run", 409, "already-finished"},
 		{"admin", "DELETE jobs/a", 409, "confirmed"},
 		{"admin", "POST jobs/cancel?all=true", 200, `{"cancelled":1,"requested":0}`},

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -83,12 +84,12 @@ func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind strin
 
 // waitOf returns how long to wait for the confirmation, 0 for not at all.
 func waitOf(query url.Values) (time.Duration, error) {
-	switch query.Get("wait") {
+	switch jobjson.CanonicalState(query.Get("wait")) {
 	case "":
 		return 0, nil
 	case "confirmed":
 	default:
-		return 0, malformed("wait is %q; the only thing to wait for is \"confirmed\"", query.Get("wait"))
+		return 0, malformed("wait is %q; the only thing to wait for is \"confirmed\", also called \"succeeded\"", query.Get("wait"))
 	}
 	text := query.Get("timeout")
 	if text == "" {

@@ -39,6 +39,7 @@ func TestJobsAreSelectedByTypeAndTime(t *testing.T) {
 		{"u", later + "m2" + asMail + " x", 201, ""},
 		{"u", later + "c Workpulling-Type:card x", 201, ""},
 		{"u", "GET jobs?type=mail&state=confirmed", 200, `"durationSeconds"`},
+		{"u", "GET jobs?type=mail&state=succeeded", 200, `"durationSeconds"`},
 		{"u", "GET jobs?type=dev.workpulling.job", 200, `!"type"`},
 		{"u", "GET jobs?since=yesterday", 400, "RFC 3339"},
 		{"u", "POST jobs/cancel?type=", 400, ""},

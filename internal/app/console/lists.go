@@ -10,6 +10,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/overview"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
 
 const (
@@ -77,8 +78,8 @@ type jobFilter struct{ client.JobFilter }
 func jobFilterOf(r *http.Request) jobFilter {
 	query := r.URL.Query()
 	return jobFilter{client.JobFilter{
-		State: cmp.Or(query.Get("state"), "stored"), Key: query.Get("key"), IDPrefix: query.Get("prefix"), Batch: query.Get("batch"),
-		Type: query.Get("type"),
+		State: cmp.Or(jobjson.CanonicalState(query.Get("state")), "stored"), Key: query.Get("key"), IDPrefix: query.Get("prefix"),
+		Batch: query.Get("batch"), Type: query.Get("type"),
 	}}
 }
 

@@ -16,6 +16,15 @@ func Word(value string) string {
 	return value
 }
 
+// CanonicalState returns the API's name of a state that a caller gave. Clients apply it too, because
+// older producers refuse "succeeded".
+func CanonicalState(state string) string {
+	if state == "succeeded" {
+		return "confirmed"
+	}
+	return state
+}
+
 // LostResultsAdvice says how to get lost results. The rows need new ids, because a job that has
 // succeeded is neither repeated nor replaced.
 const LostResultsAdvice = "The output of `workpulling batches results` names the jobs whose result is lost, and why. Raise that limit in the " +

@@ -55,7 +55,8 @@ func queryOf(f *pb.JobFilter) (endpoint.JobQuery, error) {
 			protocol.ErrInvalid, stateGuard)
 	}
 	q := endpoint.JobQuery{
-		State: state, Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), Type: f.GetType(), After: cursorOf(f.GetAfter()), Limit: int(f.GetLimit()),
+		State: jobjson.CanonicalState(state), Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), Type: f.GetType(),
+		After: cursorOf(f.GetAfter()), Limit: int(f.GetLimit()),
 	}
 	if f.GetSince() != nil {
 		q.Since = f.GetSince().AsTime()

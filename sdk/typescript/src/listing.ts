@@ -15,7 +15,8 @@ export interface JobCounts {
 
 /** Selects the jobs that match all members. */
 export interface JobFilter extends CallOptions {
-  state?: JobStatus["state"] | JobStatus["phase"] | "retrying";
+  /** "succeeded" means "confirmed". */
+  state?: JobStatus["state"] | JobStatus["phase"] | "retrying" | "succeeded";
   type?: string;
   key?: string;
   /** Selects the jobs that were stored or have ended since this time, or in the last so many seconds. */
@@ -33,7 +34,7 @@ export async function* listJobs(flow: Flow, filter: JobFilter): AsyncGenerator<J
   const start = typeof since === "number" ? new Date(Date.now() - 1000 * since) : since;
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries<string | null | undefined>({
-    state,
+    state: state === "succeeded" ? "confirmed" : state, // older producers refuse "succeeded"
     type,
     key,
     since: start?.toISOString(),

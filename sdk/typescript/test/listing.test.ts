@@ -39,3 +39,9 @@ test("a refusal names the remedy", async (t) => {
     await assert.rejects(call === "counts" ? client.counts() : client.jobs().next(), { name, message });
   }
 });
+
+test("succeeded is sent as confirmed", async (t) => {
+  const { url, requests } = await intake(t, [[200, {}, '{"items": []}']]);
+  await new Client("f", { url }).jobs({ state: "succeeded" }).next();
+  assert.equal(requests[0]?.path, "/v1/flows/f/jobs?state=confirmed&after=0");
+});
