@@ -132,7 +132,7 @@ func translated(err error) error {
 
 // callError is translated for an operation on stored jobs.
 func callError(ctx context.Context, err error) error {
-	if err != nil && ctx.Err() != nil {
+	if err != nil && contextError(ctx) != nil {
 		return interrupted(ctx)
 	}
 	if e, ok := errors.AsType[*jobs.Error](err); ok {

@@ -60,5 +60,15 @@ func orNotStarted(ctx context.Context, err error) error {
 
 // interrupted returns the error of a call whose context has ended.
 func interrupted(ctx context.Context) error {
-	return orNotStarted(ctx, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err()))
+	return orNotStarted(ctx, fmt.Errorf("%w: %w", ErrUnavailable, contextError(ctx)))
+}
+
+// contextError is ctx.Err, but does not wait for the timer of a deadline that has passed. gRPC gives
+// the producer the same deadline, and its answer can arrive before that timer fires.
+func contextError(ctx context.Context) error {
+	err := ctx.Err()
+	if deadline, ok := ctx.Deadline(); err == nil && ok && !time.Now().Before(deadline) {
+		return context.DeadlineExceeded
+	}
+	return err
 }

@@ -97,20 +97,27 @@ func (app *servedApp) deliver(ctx context.Context) <-chan endpoint.Result {
 	return result
 }
 
+// workers run a handler in both ways, with a default timeout.
+var workers = map[string]func(*testing.T, *Producer, Handler, time.Duration){
+	"Worker": func(t *testing.T, p *Producer, h Handler, timeout time.Duration) {
+		background(t, func(ctx context.Context) error {
+			return RunWorker(ctx, h, WorkerOptions{Flows: []Flow{{Producer: p}}, HandlerTimeout: timeout})
+		})
+	},
+	"Serve": func(t *testing.T, p *Producer, h Handler, timeout time.Duration) {
+		config := delivery.DefaultConsumerConfig()
+		config.HandlerTimeout = timeout
+		worker := endpoint.NewWorker(endpoint.WorkerOptions{
+			Config: config, Incarnation: protocol.Incarnation{PodUID: "w", BootNonce: "1"},
+			Flows: []endpoint.Source{{Flow: "shop", Handler: serveApp(t, h).For("shop"), Dial: p.endpoint.Direct(delivery.Worker{PodUID: "w", PodName: "w"})}},
+		})
+		worker.SetAppReady(true)
+		background(t, worker.Run)
+	},
+}
+
 func TestTasksInServeAndInAWorker(t *testing.T) {
-	for name, work := range map[string]func(*testing.T, *Producer, Handler){
-		"Worker": func(t *testing.T, p *Producer, h Handler) {
-			background(t, func(ctx context.Context) error { return RunWorker(ctx, h, WorkerOptions{Flows: []Flow{{Producer: p}}}) })
-		},
-		"Serve": func(t *testing.T, p *Producer, h Handler) {
-			worker := endpoint.NewWorker(endpoint.WorkerOptions{
-				Config: delivery.DefaultConsumerConfig(), Incarnation: protocol.Incarnation{PodUID: "w", BootNonce: "1"},
-				Flows: []endpoint.Source{{Flow: "shop", Handler: serveApp(t, h).For("shop"), Dial: p.endpoint.Direct(delivery.Worker{PodUID: "w", PodName: "w"})}},
-			})
-			worker.SetAppReady(true)
-			background(t, worker.Run)
-		},
-	} {
+	for name, work := range workers {
 		t.Run(name, func(t *testing.T) {
 			resume := NewTask("resume", func(ctx context.Context, in string) (string, error) {
 				if d := CurrentJob(ctx); d.LastAttempt {
@@ -131,7 +138,7 @@ func TestTasksInServeAndInAWorker(t *testing.T) {
 			limited := NewTask("limited", block, TaskOptions{Attempts: 1, Timeout: time.Millisecond})
 			ctx := t.Context()
 			p := newTestProducer(t)
-			work(t, p, Tasks(resume, long, limited))
+			work(t, p, Tasks(resume, long, limited), time.Hour)
 
 			resumed, err := resume.Submit(ctx, p, "step")
 			wantError(t, err, nil)

@@ -27,6 +27,7 @@ type Task[In, Out any] struct {
 // TaskOptions are a task's limits. Zero keeps the flow's or worker's value. Durations are 1 ms to 24 h.
 type TaskOptions struct {
 	// Attempts can only lower the flow's limit. Timeout replaces the worker's, but a shutdown does not wait for a longer one.
+	// After Timeout, ctx.Err() is context.DeadlineExceeded. ctx has no deadline, because [ExtendTimeout] can move it.
 	Attempts int
 	Timeout  time.Duration
 	// InitialBackoff and MaxBackoff are the first and the longest pause before a retry.
@@ -120,7 +121,13 @@ func (h Handle[Out]) Result(ctx context.Context) (out Out, err error) {
 		if err == nil {
 			return decodeResult[Out](output)
 		}
-		if !errors.Is(err, ErrUnavailable) || retries == 0 || !backoff.Sleep(ctx, time.Second) {
+		if !errors.Is(err, ErrUnavailable) || retries == 0 {
+			return out, err
+		}
+		if !backoff.Sleep(ctx, time.Second) {
+			if !errors.Is(err, ctx.Err()) {
+				err = fmt.Errorf("%w: %w", err, ctx.Err())
+			}
 			return out, err
 		}
 	}
@@ -167,6 +174,9 @@ func (t Task[In, Out]) addTo(handlers map[string]Handler) {
 func (t Task[In, Out]) handle(ctx context.Context, d Delivery) error {
 	if t.limits != (delivery.TaskLimits{}) {
 		attemptOf(ctx).DeclareLimits(t.limits)
+	}
+	if t.limits.Timeout > 0 {
+		ctx = withTimeoutError(ctx)
 	}
 	if t.limits.MaxAttempts > 0 && d.Attempt >= int(t.limits.MaxAttempts) {
 		d.LastAttempt = true
