@@ -41,7 +41,7 @@ type ClientOptions struct {
 	// It misses confirmations while the client is disconnected, or if it is 4,096 behind and blocks for a second. To be
 	// certain, use Lookup, or submit the job again and check for AlreadyConfirmed.
 	OnConfirmed func(id string, sequence int64)
-	// Logger receives connection events. The zero value discards them.
+	// Logger receives connection events and Submit's warning. The zero value discards the events, and warns through log/slog.
 	Logger logr.Logger
 	// TracerProvider records submissions; nil for none. See ProducerOptions.
 	TracerProvider trace.TracerProvider
@@ -115,7 +115,7 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 	c.jobClient = jobClient{jobs: jobs.Dial(peer)}
 	c.submitter = submitter{
 		to: c.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
-		tracer: tracing.New(options.TracerProvider, flow), life: c.life,
+		tracer: tracing.New(options.TracerProvider, flow), life: c.life, log: options.Logger,
 		maxReceipts: maxClientReceipts, batchTurn: semaphore.NewWeighted(1),
 	}
 	return c

@@ -93,7 +93,7 @@ type ProducerOptions struct {
 	// Results keeps what handlers give to SetResult.
 	Results ResultOptions
 
-	// Logger hears of failures; the zero value is silent.
+	// Logger receives failures and Submit's warning. The zero value discards the failures, and warns through log/slog.
 	Logger logr.Logger
 	// TracerProvider records submissions, dead letters and lost attempts; nil for none. Its span
 	// processors run on the flow's goroutine, so they must batch rather than export at once.
@@ -157,7 +157,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	p.jobClient = jobClient{server.Client(loadTimeout), p.life}
 	p.submitter = submitter{
 		to: p.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
-		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life,
+		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life, log: options.Logger,
 		maxReceipts: min(options.MaxPending, maxProducerReceipts), batchTurn: semaphore.NewWeighted(1),
 	}
 	return p, nil

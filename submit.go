@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 
+	"github.com/go-logr/logr"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/workpulling/workpulling/internal/runtime/tracing"
@@ -48,6 +51,8 @@ var verdicts = map[protocol.StoreVerdict]Verdict{
 // Pending is a submission under way.
 type Pending struct {
 	from *submitter
+	// warned is shared by the submissions that give one warning together. It is nil for a single one.
+	warned *atomic.Bool
 
 	mu        sync.Mutex
 	done      chan struct{} // made when somebody waits
@@ -114,6 +119,9 @@ func (p *Pending) Answered(answer endpoint.Answer) (acknowledge bool) {
 		p.err, acknowledge = ErrConflict, true
 	default:
 		p.receipt = Receipt{ID: r.MessageID, Sequence: r.StoreSeq, Verdict: verdicts[r.Verdict]}
+		if r.Verdict == protocol.AlreadyDeadLettered {
+			p.warnNotRun()
+		}
 		if !acknowledge {
 			p.receipt.receipt = r
 		}
@@ -123,6 +131,19 @@ func (p *Pending) Answered(answer endpoint.Answer) (acknowledge bool) {
 		close(p.done)
 	}
 	return acknowledge
+}
+
+// warnNotRun reports a submission that returns no error, although its job will not run.
+func (p *Pending) warnNotRun() {
+	if p.warned != nil && p.warned.Swap(true) {
+		return
+	}
+	const text = "workpulling: nothing was stored, because the job with this ID was cancelled or dead-lettered; to replace it, call Replace"
+	if p.from.log.IsZero() {
+		slog.Warn(text, "id", p.receipt.ID)
+	} else {
+		p.from.log.Info(text, "id", p.receipt.ID)
+	}
 }
 
 // submitter is what Producer and Client have in common.
@@ -137,6 +158,9 @@ type submitter struct {
 	manual bool
 	tracer *tracing.Tracer // nil without tracing
 
+	log         logr.Logger
+	warnedAsync atomic.Bool
+
 	connection connection // stays empty in a Producer
 
 	// With manual, maxReceipts is how many receipts can be unacknowledged, and batchTurn lets one
@@ -147,6 +171,9 @@ type submitter struct {
 
 // Submit stores one job and returns when it is stored, under the same ID at most once. Its errors wrap ErrUnavailable, ErrSuspended,
 // ErrConflict, ErrInvalid or ErrUnsupported, or are a *BackPressureError. When ctx ends first, that is ErrUnavailable too: the job may or may not be stored.
+//
+// The ID of a cancelled job or a dead letter stores nothing and logs a warning; use Replace for it. SubmitBatch warns once
+// for each call, and SubmitAsync only the first time.
 func (s *submitter) Submit(ctx context.Context, job Job) (Receipt, error) {
 	ctx, release := s.life.bound(ctx)
 	defer release()
@@ -170,7 +197,7 @@ func (s *submitter) SubmitAsync(ctx context.Context, job Job) (*Pending, error) 
 	if err := s.acquire(ctx); err != nil {
 		return nil, err
 	}
-	pending := &Pending{from: s}
+	pending := &Pending{from: s, warned: &s.warnedAsync}
 	s.to.Post(s.submission(ctx, job, pending))
 	return pending, nil
 }
@@ -223,6 +250,7 @@ func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending)
 		clear(entries)
 		entries, *buffer = entries[:0], entries[:0]
 	}
+	var warned atomic.Bool
 	for i, job := range jobs {
 		if !s.slots.TryAcquire(1) {
 			push()
@@ -231,6 +259,7 @@ func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending)
 			}
 		}
 		pending[i].from = s
+		pending[i].warned = &warned
 		entries = append(entries, s.submission(ctx, job, &pending[i]))
 		handed++
 	}
