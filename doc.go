@@ -1,5 +1,11 @@
 // Package workpulling runs and submits reliable jobs in Go.
 //
+// The module is not published, so take it from a clone of its repository. Import the package, and run:
+//
+//	go mod edit -replace github.com/workpulling/workpulling=/path/to/your/clone/of/workpulling
+//	go mod tidy
+//	go mod vendor # if an image's build cannot reach the clone
+//
 // # In a pool
 //
 // [NewTask] defines a task, [Serve] runs [Tasks] or any other [Handler] in a WorkerPool, and [Connect] returns the
