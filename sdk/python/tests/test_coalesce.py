@@ -4,10 +4,10 @@ import datetime
 import random
 import time
 
-import httpx
 import pytest
 
 from workpulling import App, Client
+from workpulling._httpx import httpx
 from workpulling._operations import Flow
 from workpulling._submission import submit
 

@@ -6,10 +6,10 @@ import socket
 import subprocess
 import sys
 
-import httpx
 import pytest
 from test_client import intake
 
+from workpulling._httpx import httpx
 from workpulling._server import server_config
 
 PROGRAM = """

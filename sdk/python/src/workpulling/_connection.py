@@ -12,14 +12,14 @@ import re
 import ssl
 import threading
 import time
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from pathlib import Path
 from socket import gaierror
 from typing import Generic, NamedTuple, Protocol, TypedDict, TypeVar
 
-import httpx
-
 from ._errors import ConfigurationError, InvalidRequest
+from ._httpx import httpx
+from ._plain_transport import CONNECT_SECONDS, KEEP_ALIVE_SECONDS, PlainTransport
 
 TOKEN_FILE = Path("/var/run/secrets/workpulling.dev/token")
 CA_FILE = Path("/etc/workpulling/ca/ca.crt")
@@ -31,7 +31,6 @@ _MAX_SOCKET_PATH = 100
 # Each request needs a connection. Thousands of handshakes at once would overload the client and the producer.
 MAX_LONG_POLLS = 100
 _MAX_OTHER_REQUESTS = 32
-_CONNECT_SECONDS = 5
 _CONNECT_ADVICE = "`workpulling connect` gives a pod its token and CA"
 
 
@@ -151,22 +150,21 @@ Steps = Generator[Request | float, httpx.Response, T]
 It yields a request or the seconds to sleep. It is sent the response, or thrown ConnectionError.
 """
 
-Transport = TypeVar("Transport", httpx.HTTPTransport, httpx.AsyncHTTPTransport)
+Transport = TypeVar("Transport", PlainTransport, httpx.AsyncHTTPTransport)
 
 
 class _Connection(abc.ABC, Generic[Transport]):
-    """Uses httpx's transports directly, because its clients log each request and obey proxy variables.
+    """Uses transports directly, because httpx's clients log each request and obey proxy variables.
 
     Each transport carries one request at a time: the cost of httpx's own pool grows with the square of its size.
     """
 
-    def __init__(self, flow: str, location: Location, new_transport: Callable[..., Transport]) -> None:
+    def __init__(self, flow: str, location: Location) -> None:
         if unknown := location.keys() - Location.__annotations__.keys():
             raise TypeError(f"unknown option {min(unknown)}")
         self._flow = flow
         self._location = location
         self._address: Address | None = None  # found at the first request, so that importing a module cannot fail
-        self._new_transport: Callable[..., Transport] = new_transport
         self._lock = threading.Lock()
         self._transports: list[Transport] = []
         self._idle: list[Transport] = []  # those with the current CA that carry no request
@@ -189,30 +187,31 @@ class _Connection(abc.ABC, Generic[Transport]):
         return interceptor if interceptor.all_clients or not has_address else None
 
     @contextlib.contextmanager
-    def _prepared(self, request: Request) -> Iterator[tuple[Transport, httpx.Request]]:
+    def _prepared(self, request: Request) -> Iterator[tuple[Transport, Address, dict[str, str]]]:
+        """Lends a transport, with its address and the headers to send."""
         address = self._address = self._address or locate(self._flow, self._location)
-        headers = {name.encode(): value.encode() for name, value in request.headers.items()}
+        headers = dict(request.headers)
         if address.token_file is not None:
-            headers[b"Authorization"] = b"Bearer " + _read(address.token_file).encode()
+            headers["Authorization"] = "Bearer " + _read(address.token_file)
         ca = _read(address.ca_file) if address.ca_file else None
         with self._lock:
             if self._tls is None or ca != self._ca:
                 self._tls, self._ca, self._idle = _tls(address, ca), ca, []
             idle = self._idle
             if not idle:
-                limits = httpx.Limits(keepalive_expiry=30)
-                idle.append(self._new_transport(uds=address.socket, verify=self._tls, limits=limits))
+                idle.append(self._new_transport(address, self._tls))
                 self._transports.append(idle[-1])
             transport = idle.pop()
-        seconds = request.timeout if request.deadline is None else min(request.timeout, _until(request.deadline))
-        timeout = httpx.Timeout(seconds, connect=min(seconds, _CONNECT_SECONDS)).as_dict()
-        url = f"{address.url}/v1/flows/{self._flow}/{request.path}"
-        prepared = httpx.Request(request.method, url, headers=headers, content=request.body)
-        prepared.extensions = {"timeout": timeout}
         try:
-            yield transport, prepared
+            yield transport, address, headers
         finally:
             idle.append(transport)
+
+    def _path(self, request: Request) -> str:
+        return f"/v1/flows/{self._flow}/{request.path}"
+
+    @abc.abstractmethod
+    def _new_transport(self, address: Address, tls: ssl.SSLContext) -> Transport: ...
 
     @abc.abstractmethod
     def _reset_limit(self) -> None: ...
@@ -237,6 +236,10 @@ def _until(deadline: float) -> float:
     return max(deadline - time.monotonic(), 0.001)
 
 
+def _timeout(request: Request) -> float:
+    return request.timeout if request.deadline is None else min(request.timeout, _until(request.deadline))
+
+
 def _tls(address: Address, ca: str | None) -> ssl.SSLContext:
     if not address.url.startswith("https://"):
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # saves loading the system's certificates
@@ -248,9 +251,9 @@ def _tls(address: Address, ca: str | None) -> ssl.SSLContext:
         raise ConfigurationError(f"{address.ca_file} holds no CA certificate: {error}") from None
 
 
-class Connection(_Connection[httpx.HTTPTransport]):
-    def __init__(self, flow: str, location: Location) -> None:
-        super().__init__(flow, location, httpx.HTTPTransport)
+class Connection(_Connection[PlainTransport]):
+    def _new_transport(self, address: Address, tls: ssl.SSLContext) -> PlainTransport:
+        return PlainTransport(address.url, address.socket, tls)
 
     def _reset_limit(self) -> None:
         self._limit = threading.Semaphore(_MAX_OTHER_REQUESTS)
@@ -284,11 +287,8 @@ class Connection(_Connection[httpx.HTTPTransport]):
         if limit and not limit.acquire(timeout=None if step.deadline is None else _until(step.deadline)):
             raise httpx.PoolTimeout("timed out")
         try:
-            with self._prepared(step) as (transport, request):
-                response = transport.handle_request(request)
-                with contextlib.closing(response):
-                    response.read()
-                return response
+            with self._prepared(step) as (transport, _, headers):
+                return transport.send(step.method, self._path(step), headers, step.body, _timeout(step))
         finally:
             if limit:
                 limit.release()
@@ -315,8 +315,16 @@ class Connection(_Connection[httpx.HTTPTransport]):
 
 
 class AsyncConnection(_Connection[httpx.AsyncHTTPTransport]):
-    def __init__(self, flow: str, location: Location) -> None:
-        super().__init__(flow, location, httpx.AsyncHTTPTransport)
+    def _new_transport(self, address: Address, tls: ssl.SSLContext) -> httpx.AsyncHTTPTransport:
+        limits = httpx.Limits(keepalive_expiry=KEEP_ALIVE_SECONDS)
+        return httpx.AsyncHTTPTransport(uds=address.socket, verify=tls, limits=limits)
+
+    def _request(self, step: Request, address: Address, headers: dict[str, str]) -> httpx.Request:
+        fields = {name.encode(): value.encode() for name, value in headers.items()}
+        request = httpx.Request(step.method, address.url + self._path(step), headers=fields, content=step.body)
+        seconds = _timeout(step)
+        request.extensions = {"timeout": httpx.Timeout(seconds, connect=min(seconds, CONNECT_SECONDS)).as_dict()}
+        return request
 
     def _reset_limit(self) -> None:
         self._limit = asyncio.Semaphore(_MAX_OTHER_REQUESTS)
@@ -349,8 +357,8 @@ class AsyncConnection(_Connection[httpx.AsyncHTTPTransport]):
         limit = contextlib.nullcontext() if step.long else self._limit
         try:
             async with asyncio.timeout(None if step.deadline is None else _until(step.deadline)), limit:
-                with self._prepared(step) as (transport, request):
-                    response = await transport.handle_async_request(request)
+                with self._prepared(step) as (transport, address, headers):
+                    response = await transport.handle_async_request(self._request(step, address, headers))
                     async with contextlib.aclosing(response):
                         await response.aread()
                     return response

@@ -14,10 +14,9 @@ from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import unquote
 
-import httpx
-
 from ._codec import JSON, decode_result, to_json
 from ._errors import Cancelled
+from ._httpx import httpx
 
 log = logging.getLogger("workpulling")
 

@@ -10,11 +10,10 @@ from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import parse_qsl, unquote
 
-import httpx
-
 from . import _codec
 from ._answer import Answer, summary
 from ._connection import Request
+from ._httpx import httpx
 from ._job import DEFAULT_TYPE
 from ._operations import Phase, State
 

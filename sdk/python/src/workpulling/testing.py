@@ -10,12 +10,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Literal, NamedTuple, TypedDict, Unpack
 from urllib.parse import quote
 
-import httpx
-
 from . import _codec
 from ._answer import Answer
 from ._connection import Request, interceptor_of_job, interceptors
 from ._errors import ConfigurationError, NotFinished, UnknownTask
+from ._httpx import httpx
 from ._job import DEFAULT_TYPE, Job
 from ._process import PlainRunner, runner_of_test
 from ._scopes import current_flask_app
