@@ -305,3 +305,28 @@ def test_a_type_is_any_printable_text():
                     call([1], type=type)
         client.submit(1, type="é/a")
     assert [request["workpulling-type"] for request in server.requests] == ["%C3%A9%2Fa"]
+
+
+@pytest.mark.parametrize("state", ["stored", "confirmed", "cancelled", "dead-lettered", "dropped"])
+def test_the_id_of_a_cancelled_or_dead_job_warns_once_for_a_call_or_a_batch(caplog, state):
+    with intake(*[(200, {}, json.dumps({"id": "a", "new": False, "state": state}))] * 5) as server:
+        client = Client("f", url=server.url)
+        for number, batch in enumerate([None, None, "b", "b", "b"]):
+            client.submit(1, id=str(number), batch=batch)
+    assert caplog.text.count("replace=True") == (0 if state in ("stored", "confirmed") else 3)
+
+
+def test_a_resumed_map_warns_once_of_its_cancelled_jobs(caplog):
+    jobs = [{"id": id, "new": False, "state": "cancelled"} for id in "abc"]
+    with intake((200, {}, json.dumps(jobs))) as server:
+        client = Client("f", url=server.url)
+        run = client.map(range(3), batch="b", resume=True)._run
+        run._unread.detach()
+        client._connection.run(run._submit())
+    assert caplog.text.count("replace=True") == 1
+
+
+def test_succeeded_is_sent_under_the_name_that_every_producer_knows():
+    with intake((200, {}, '{"items": []}')) as server:
+        assert not list(Client("f", url=server.url).jobs(state="succeeded"))
+    assert "state=confirmed" in server.paths[0]

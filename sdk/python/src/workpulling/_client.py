@@ -53,6 +53,8 @@ class Client:
     ) -> "JobHandle":
         """Returns once the job is stored. Repeating the call with the same id stores no second job.
 
+        If the job of that id is cancelled or dead, nothing runs without replace, and the call logs a warning.
+
         type is the name of the job's task. The job joins the batch with the name in batch.
         After timeout seconds, the call raises Unavailable.
         With coalesce, equal calls within one period of that many seconds share a job, which starts at its end.

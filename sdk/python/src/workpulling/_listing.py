@@ -6,10 +6,9 @@ import re
 from typing import Literal, TypedDict
 from urllib.parse import urlencode
 
-import httpx
-
 from ._connection import Request, Steps
 from ._errors import AccessDenied, InvalidRequest, Unavailable
+from ._httpx import httpx
 from ._operations import Flow, JobStatus, Phase, State
 
 
@@ -27,7 +26,7 @@ class JobCounts:
 class JobFilter(TypedDict, total=False):
     """Selects the jobs that match all members. since is a time, or how long ago, in seconds or as a timedelta."""
 
-    state: State | Phase | Literal["retrying"] | None
+    state: State | Phase | Literal["retrying", "succeeded"] | None
     type: str | None
     key: str | None
     since: float | datetime.timedelta | datetime.datetime | None
@@ -37,6 +36,8 @@ def query_of(filter: JobFilter) -> dict[str, str]:
     if unknown := filter.keys() - JobFilter.__annotations__.keys():
         raise TypeError(f"unknown option {min(unknown)}")
     query = {name: str(value) for name, value in filter.items() if value is not None}
+    if query.get("state") == "succeeded":  # an older producer knows only the other name
+        query["state"] = "confirmed"
     since = filter.get("since")
     if isinstance(since, int | float):
         since = datetime.timedelta(seconds=since)

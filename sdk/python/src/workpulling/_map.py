@@ -28,7 +28,7 @@ from ._operations import PAGE_JOBS, Flow, JobOptions, checked_text, option_heade
 from ._task_codec import TaskCodec
 from ._tracing import trace_headers
 from ._values import encode_payload
-from ._warning import WarningLog
+from ._warning import EndedJobLog, WarningLog
 
 END = object()
 """Follows the last outcome."""
@@ -98,6 +98,7 @@ class BatchRun:
         self._next_sweep = time.monotonic() + _SWEEP_SECONDS
         self._page_size = PAGE_JOBS
         self._warnings = WarningLog(flow.name)
+        self._ended_jobs = EndedJobLog(flow.name)
         self._unread = weakref.finalize(self, log.warning, _UNREAD, flow.name)
         if isinstance(payloads, Sized) and not len(payloads):  # zip(payloads, results) would not read it
             self._unread.detach()
@@ -245,6 +246,8 @@ class BatchRun:
                 self._refusals = 0
                 if self._resumes and answer.get("state") == "confirmed":
                     self._skipped += 1
+                if not self._replaces:
+                    self._ended_jobs.report(answer, entry.id, self.batch)
             elif answer["status"] in RETRIED_STATUSES:
                 cause = error_of(answer["status"], answer["problem"], None)
                 retry_after = max(retry_after, answer["problem"].get("retryAfterSeconds", 0))

@@ -11,8 +11,6 @@ from collections.abc import Mapping
 from typing import Any, Literal, TypedDict
 from urllib.parse import quote
 
-import httpx
-
 from . import _codec
 from ._connection import MAX_LONG_POLLS, Request, Steps
 from ._errors import (
@@ -27,8 +25,9 @@ from ._errors import (
     WorkpullingError,
     error_of,
 )
+from ._httpx import httpx
 from ._job import log
-from ._warning import WarningLog
+from ._warning import EndedJobLog, WarningLog
 
 # A long poll ends before the idle timeouts of common proxies.
 _POLL_SECONDS = 25
@@ -182,6 +181,7 @@ class Flow:
         self.name = name
         self.retry_for = retry_for
         self.next_replace_warning = 0.0
+        self.ended_jobs = EndedJobLog(name)
         self._next_warning = 0.0
         self._job_warnings = WarningLog(name)
         self._long_polls = threading.Semaphore(MAX_LONG_POLLS)

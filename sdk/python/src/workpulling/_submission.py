@@ -55,6 +55,8 @@ def submit(
         return (yield from _coalesce(flow, request, checked_seconds("coalesce", coalesce)))
     key = uuid.uuid4().hex if id is None else checked_text("id", str(id))
     answer = yield from (_replace if options.get("replace") else _store)(flow, request, key)
+    if id is not None and not options.get("replace"):
+        flow.ended_jobs.report(answer, key, batch)
     return str(answer["id"])
 
 

@@ -1,11 +1,14 @@
-"""Logs the producer's warning that the caller's jobs keep failing."""
+"""Warns that the caller's jobs keep failing, or do not run."""
 
+import collections
 import threading
 import time
+from collections.abc import Mapping
 
 from ._job import log
 
 _REPEAT_SECONDS = 300
+_REMEMBERED_BATCHES = 100
 
 
 class WarningLog:
@@ -31,3 +34,28 @@ class WarningLog:
                 return
             self._last, self._next = warning, time.monotonic() + _REPEAT_SECONDS
         log.warning("flow %s: %s", self._flow, warning)
+
+
+class EndedJobLog:
+    """Warns of submissions that run nothing, because their id is that of a cancelled or dead job."""
+
+    def __init__(self, flow: str) -> None:
+        self._flow = flow
+        self._batches: collections.deque[str] = collections.deque(maxlen=_REMEMBERED_BATCHES)
+
+    def report(self, answer: Mapping[str, object], id: str, batch: str | None) -> None:
+        """Takes the intake's answer about one job. It warns once for a batch."""
+        state = answer.get("state")
+        if answer.get("new") or state not in ("cancelled", "dead-lettered", "dropped") or batch in self._batches:
+            return
+        others = ""
+        if batch is not None:
+            self._batches.append(batch)
+            others = f". Further such jobs of batch {batch} are not logged"
+        log.warning(
+            "flow %s: job %r does not run, because its id is that of a %s job; to run it, pass replace=True%s",
+            self._flow,
+            id,
+            state,
+            others,
+        )
