@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from celery import signals
+from celery.concurrency import prefork
 from kombu.utils import json
 
 from .._answer import summary
@@ -17,6 +18,7 @@ from .._errors import Cancelled, Delay, Reject, UnknownTask
 from .._job import Job
 from .._sidecar import SidecarConnections
 from .._worker import Route, _Service
+from ._fairness import warn_unless_keyed
 from ._flows import Flows, Message, start_of, warn_once
 from ._internals import Interrupted, Outcome, TaskRequest, starts_at_most_once
 from ._main_thread import MainThread
@@ -27,6 +29,8 @@ _STARTED = "celery-task-started"
 _REJECTED = "celery-task-rejected"
 _EXTENSION = b'{"extendTimeoutSeconds": 86400}'
 _RENEWAL_SECONDS = 3600
+# A forked task that ends sooner needs no extension. A pool's shortest timeout is a second.
+_FIRST_EXTENSION_SECONDS = 0.1
 _STOP_CHECK_SECONDS = 0.5
 _OTHER_QUEUE_SECONDS = 5
 # A healthy job can lose two attempts to another job's crashes, so it runs in at least three.
@@ -72,7 +76,7 @@ class JobConsumer(_Service):
         self._sidecar = SidecarConnections()
         self._server: ServerThread | None = None
         self._stopping = False
-        self._pool_checked = False
+        self._checked_flows: set[str] = set()
 
     def start(self) -> None:
         signals.task_received.connect(self._on_received, sender=self._consumer)
@@ -99,21 +103,29 @@ class JobConsumer(_Service):
         return Route(_decode, self._process)
 
     async def _process(self, payload: tuple[str, Message], job: Job) -> Outcome:
-        await self._extend_timeout(job)  # before the task can hold the GIL
-        await self._check_pool(job)
         task = self._consumer.app.tasks.get(payload[1]["headers"]["task"])
         attempt = _Attempt(job, *payload, _refusal(job), asyncio.get_running_loop())
         at_most_once = attempt.refusal is None and task is not None and starts_at_most_once(task)
+        flow = self._flows.name_for(attempt.queue)
+        # The checks and the checkpoint can wait, and a task in this process can hold the GIL.
+        is_forked = isinstance(self._consumer.pool, prefork.TaskPool)
+        extend_first = flow not in self._checked_flows or at_most_once or not is_forked
+        if extend_first:
+            await self._extend_timeout(job)
+        if flow not in self._checked_flows:
+            self._checked_flows.add(flow)
+            await self._check_pool(job)
+            await self._check_fairness(flow, job)
         while at_most_once and not await job.asave_checkpoint(_STARTED):  # noqa: ASYNC110 (it retries a request)
             await asyncio.sleep(1)
-        await self._run(attempt)
+        await self._run(attempt, _RENEWAL_SECONDS if extend_first else _FIRST_EXTENSION_SECONDS)
         if at_most_once and isinstance(attempt.outcome, Delay):  # it has not started
             await job.asave_checkpoint(None)
         elif job.checkpoint == _STARTED and isinstance(attempt.outcome, Reject):
             await job.asave_checkpoint(_REJECTED)
         return attempt.outcome
 
-    async def _run(self, attempt: _Attempt) -> None:
+    async def _run(self, attempt: _Attempt, extend_after: float) -> None:
         job, tag = attempt.job, uuid.uuid4().hex
         attempt.message["properties"]["delivery_tag"] = tag
         redelivered = job.headers.get("ce-workpullingredelivered") == "true"
@@ -125,7 +137,7 @@ class JobConsumer(_Service):
         self.main_thread.call(self._deliver, attempt)
         while not attempt.ended:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_STOP_CHECK_SECONDS if job._cancelled else _RENEWAL_SECONDS):
+                async with asyncio.timeout(_STOP_CHECK_SECONDS if job._cancelled else extend_after):
                     await attempt.changed.wait()
             attempt.changed.clear()
             if job._cancelled:
@@ -133,6 +145,7 @@ class JobConsumer(_Service):
             elif not attempt.ended:
                 with contextlib.suppress(OSError, Cancelled):  # the job's long poll notices both
                     await self._extend_timeout(job)
+                    extend_after = _RENEWAL_SECONDS
         del self._attempts[tag]
 
     async def _extend_timeout(self, job: Job) -> None:
@@ -142,12 +155,15 @@ class JobConsumer(_Service):
             raise Cancelled("the attempt has ended")
 
     async def _check_pool(self, job: Job) -> None:
-        if not self._pool_checked:
-            self._pool_checked = True
-            status, body = await self._sidecar.send("GET", f"{job.headers['workpulling-job-url']}/pool", b"")
-            if status == 200:  # an older sidecar lacks the route
-                pool = json.loads(body)
-                self.main_thread.call(self._warn_of_differences, pool["concurrency"], pool["flows"])
+        status, body = await self._sidecar.send("GET", f"{job.headers['workpulling-job-url']}/pool", b"")
+        if status == 200:  # an older sidecar lacks the route
+            pool = json.loads(body)
+            self.main_thread.call(self._warn_of_differences, pool["concurrency"], pool["flows"])
+
+    async def _check_fairness(self, flow: str, job: Job) -> None:
+        queues = [queue for queue in sorted(self.queues) if self._flows.name_for(queue) == flow]
+        if len(queues) > 1:
+            await asyncio.to_thread(warn_unless_keyed, flow, queues, job.id, self._consumer.conninfo.transport.options)
 
     def _warn_of_differences(self, concurrency: int, flows: list[str]) -> None:
         own = getattr(self._consumer.controller, "max_concurrency", None) or self._consumer.pool.limit

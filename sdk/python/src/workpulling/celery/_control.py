@@ -10,26 +10,33 @@ from collections.abc import Callable
 from typing import Any
 
 import kombu
+from celery.exceptions import ImproperlyConfigured
 from kombu.exceptions import OperationalError
 
 from .._job import log
 
 _SOCKET_SECONDS = 3
 _RETRY_SECONDS = 5
+_INVALID_URL = "control_url is not valid; write it as redis://:PASSWORD@HOST:PORT/DB, and percent-encode the password"
 
 NO_CONTROL = (
     "remote control, events and broadcast queues need a Redis; "
-    'set broker_transport_options = {"control_url": "redis://…"}'
+    'set broker_transport_options = {"control_url": "redis://…"}, or add ?control_url=redis://… to the broker URL'
 )
 
 
 class ControlConnection:
     """One thread's connection to the Redis."""
 
-    def __init__(self, broker: kombu.Connection) -> None:
+    def __init__(self, broker: kombu.Connection, options: dict[str, Any]) -> None:
         timeouts = {"socket_connect_timeout": _SOCKET_SECONDS, "socket_timeout": _SOCKET_SECONDS}
-        options = timeouts | broker.transport_options | {"max_retries": 0}
-        self._connection = kombu.Connection(options["control_url"], ssl=broker.ssl, transport_options=options)
+        options = timeouts | options | {"max_retries": 0}
+        if "://" not in str(options["control_url"]):  # Kombu would take it for the host of a RabbitMQ
+            raise ImproperlyConfigured(_INVALID_URL)
+        try:
+            self._connection = kombu.Connection(options["control_url"], ssl=broker.ssl, transport_options=options)
+        except (ValueError, TypeError, KeyError):  # their texts can quote the password
+            raise ImproperlyConfigured(_INVALID_URL) from None
         self._errors = (OperationalError, *self._connection.connection_errors, *self._connection.channel_errors)
         self._skip_until = 0.0
 

@@ -14,6 +14,7 @@ from kombu.exceptions import OperationalError
 from kombu.transport import virtual
 
 from .._job import log
+from ._broker_url import flow_of, hide_from_inspect, options_of
 from ._consumer import JobConsumer
 from ._control import NO_CONTROL, ControlConnection
 from ._flows import Flows, Message
@@ -105,7 +106,7 @@ class Channel(virtual.Channel):
             def on_message(message: Any) -> None:
                 consumer.main_thread.call(callback, self.Message(message.serializable(), channel=self))
 
-            subscribe = ControlConnection(transport.client).subscribe
+            subscribe = ControlConnection(transport.client, transport.options).subscribe
             threading.Thread(target=subscribe, args=(entity, on_message, stop), daemon=True).start()
         else:
             transport.call_control(lambda c: c.basic_consume(queue, True, callback, consumer_tag))
@@ -152,21 +153,32 @@ class Transport(virtual.Transport):
     driver_name = "workpulling"
     driver_type = "workpulling"
     implements = virtual.Transport.implements.extend(asynchronous=True)
+    can_parse_url = True  # Kombu then leaves the whole URL in hostname
     in_worker = False
 
     def __init__(self, client: kombu.Connection, **options: Any) -> None:
         super().__init__(client, **options)
-        # Kombu leaves the whole URL in the host's name if the URL starts with the transport's class.
-        flow = (client.hostname or "").removeprefix("workpulling://").rstrip("/")
-        self.flows = Flows(flow, client.transport_options)
+        url = client.hostname or ""
+        self.options = options_of(url, client.transport_options)
+        self.flows = Flows(flow_of(url), self.options)
         self.consumer: JobConsumer | None = None
         self.control: ControlConnection | None = None
         self.control_queues: dict[str, kombu.Queue] = {}
-        if client.transport_options.get("control_url"):
-            self.control = ControlConnection(client)
+        if self.options.get("control_url"):
+            self.control = ControlConnection(client, self.options)
             # Celery then sends events as on Redis, and a new worker asks the others for their revoked tasks.
             self.driver_type = "redis"
             self.implements = self.implements.extend(exchange_type=frozenset(["direct", "topic", "fanout"]))
+
+    def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
+        """Returns the URL for Celery's banner and logs."""
+        if not include_password:
+            return f"workpulling://{flow_of(uri)}"
+        return f"{self.client.uri_prefix}+{uri}" if self.client.uri_prefix else uri
+
+    def register_with_event_loop(self, connection: "Transport", loop: object) -> None:
+        """Is called for the connection from which a worker consumes."""
+        hide_from_inspect(self.client)
 
     def call_control(self, operation: Callable[[Any], object], optional: bool = False) -> None:
         if self.control is None:
