@@ -197,8 +197,9 @@ test-sdk-node:
 	@npm test --silent --prefix sdk
 
 .PHONY: test-celery
-test-celery: workpulling ## Test the Celery transport with each pool, kills and remote control (FOCUS=expression of pytest -k; needs micromamba or conda)
+test-celery: workpulling ## Test the Celery transport with each pool, faults and remote control, also on the oldest Celery (FOCUS=expression of pytest -k; needs micromamba or conda)
 	@export WORKPULLING_LONG_CELERY=1; $(call PYTEST_SDK,sdk/conda-packages.txt)/celery_transport -k '$(FOCUS)'
+	@export WORKPULLING_LONG_CELERY=1; $(call PYTEST_SDK,sdk/conda-packages-oldest-celery.txt)/celery_transport -k '$(FOCUS)'
 
 # The examples in Python that test/examples runs.
 EXAMPLES = $(wildcard $(addprefix examples/,bucket celery llm-batch pipeline))

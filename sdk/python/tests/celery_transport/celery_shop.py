@@ -7,9 +7,9 @@ import sys
 import time
 from pathlib import Path
 
-from celery import Celery
+from celery import Celery, chord, group
 
-import workpulling.celery  # noqa: F401
+from workpulling.celery import _ending, _flows
 
 
 def make_app(directory, options):
@@ -40,12 +40,42 @@ def make_app(directory, options):
     def leave():
         sys.exit(3)
 
-    for function in (held, bill, add, leave):
+    def note(name, *_):
+        (directory / name).touch()
+        return held(name)
+
+    def publish(self, way, padding=0):
+        """Is held, and then publishes the task that notes WAY-next, unless its caller has attached that task."""
+        if self.request.retries:
+            return note(f"{way}-next")
+        held(way)
+        successor = app.tasks["note"].si(f"{way}-next" + "x" * padding)
+        match way:
+            case "retry":
+                raise self.retry((way, "x" * padding), countdown=0)
+            case "replace":
+                return self.replace(successor)
+            case "replace_by_chord":
+                return self.replace(chord([app.tasks["add"].si(1, 1)], successor))
+            case "delay":
+                successor.delay()
+            case "delay_group":
+                group(app.tasks["add"].si(1, 1), successor).delay()
+            case "link_error":
+                raise ValueError("as planned")
+        return "x" * padding
+
+    app.task(publish, name="publish", bind=True, shared=False)
+    app.task(note, name="tracked", track_started=True, shared=False)
+    app.task(note, name="tracked_once", track_started=True, acks_late=False, shared=False)
+    for function in (held, bill, add, leave, note):
         app.task(function, name=function.__name__, shared=False)
     app.task(flaky, name="flaky", bind=True, shared=False)
     app.task(held, name="once", acks_late=False, shared=False)
     return app
 
 
+if seconds := os.environ.get("SHOP_WAIT_SECONDS"):
+    _ending._STORE_SECONDS = _flows._PUBLISH_SECONDS_IN_TASK = int(seconds)
 if "SHOP_OPTIONS" in os.environ:
     app = make_app(Path.cwd(), json.loads(os.environ["SHOP_OPTIONS"]))

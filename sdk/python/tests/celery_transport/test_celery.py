@@ -1,6 +1,7 @@
 """The real `celery worker` under `workpulling run`, with Redis. `make test-celery` also runs the long tests."""
 
 import contextlib
+import datetime
 import json
 import os
 import random
@@ -19,11 +20,12 @@ celery = pytest.importorskip("celery")
 import kombu  # noqa: E402
 from celery.exceptions import ImproperlyConfigured  # noqa: E402
 from celery.result import AsyncResult  # noqa: E402
+from celery.worker.request import Request  # noqa: E402
 from celery_shop import make_app  # noqa: E402
 from kombu.exceptions import OperationalError  # noqa: E402
 
 from workpulling import Client, Reject  # noqa: E402
-from workpulling.celery import _consumer, _internals  # noqa: E402
+from workpulling.celery import _consumer, _flows, _internals, _versions  # noqa: E402
 from workpulling.testing import capture  # noqa: E402
 
 BINARY = os.environ.get("WP") or Path(__file__).parents[4] / "bin/workpulling"
@@ -40,7 +42,7 @@ def eventually(check):
 
 
 class Shop:
-    def __init__(self, stack, pool="prefork", control=False, attempts=20):
+    def __init__(self, stack, pool="prefork", control=False, attempts=20, slots=2):
         self.stack = stack
         self.dir = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         options = {"socket": str(self.dir / "data/run/intake.sock"), "publish_timeout": TIMEOUT}
@@ -50,7 +52,8 @@ class Shop:
                 self.port = probe.getsockname()[1]
             self.control = self.start_redis("control", self.port)
             options["control_url"] = f"redis://127.0.0.1:{self.port}"
-        command = [sys.executable, "-m", "celery", "-A", "celery_shop", "worker", "-c2", "-P", pool, "--pidfile=pid"]
+        command = [sys.executable, "-m", "celery", "-A", "celery_shop", "worker", f"-c{slots}", "-P", pool]
+        command.append("--pidfile=pid")
         template = {"spec": {"containers": [{"name": "app", "image": "app.invalid/none", "command": command}]}}
         handler = {"http": {"timeoutSeconds": 3}}
         specs = {
@@ -58,7 +61,7 @@ class Shop:
             "WorkerPool": {
                 "flows": ["shop"],
                 "replicas": 1,
-                "concurrency": 3,
+                "concurrency": slots + 1,
                 "handler": handler,
                 "template": template,
             },
@@ -68,7 +71,10 @@ class Shop:
         (self.dir / "flow.yaml").write_text("\n---\n".join(manifests))
         stack.callback(lambda: print(self.log()))
         run = [BINARY, "run", "-f", "flow.yaml", "--listen=none", "--data=data"]
-        self.start(run, SHOP_OPTIONS=json.dumps(options), PYTHONPATH=os.pathsep.join(sys.path))
+        # The worker publishes through a link, which a test can remove.
+        (self.dir / "intake").symlink_to(options["socket"])
+        in_worker = options | {"socket": str(self.dir / "intake"), "publish_timeout": 1}
+        self.start(run, SHOP_OPTIONS=json.dumps(in_worker), PYTHONPATH=os.pathsep.join(sys.path))
         self.app = make_app(self.dir, options)
         self.tasks = self.app.tasks
         self.client = Client("shop", socket=options["socket"])
@@ -171,19 +177,6 @@ def test_a_task_outlasts_the_timeout_and_a_stop_and_runs_again_after_a_kill(star
 
 
 @long
-@pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
-def test_a_task_that_cannot_store_its_result_runs_again(start, pool):
-    shop = start(pool)
-    job = shop.job(shop.hold("unstored"))
-    shop.results.terminate()
-    shop.results.wait()
-    shop.release("unstored")
-    eventually(lambda: job.status().attempts)
-    shop.start_redis("results", 0)
-    assert job.wait(TIMEOUT).state == "confirmed"
-
-
-@long
 def test_a_job_ends_with_its_child(start):
     shop = start()
     for name in ("willing", "stubborn"):
@@ -261,7 +254,7 @@ def test_messages_reach_the_flow_of_their_queue_under_ids_of_their_own(broker):
     ]
 
 
-def test_errors_name_their_remedy(tmp_path, monkeypatch):
+def test_errors_name_their_remedy(tmp_path):
     options = {"socket": str(tmp_path / "none"), "publish_timeout": 0.1}
     app = celery.Celery(broker="workpulling://shop", broker_transport_options=options)
     with pytest.raises(OperationalError, match="flow shop: no answer"):
@@ -271,9 +264,48 @@ def test_errors_name_their_remedy(tmp_path, monkeypatch):
             call()
     with pytest.raises(NotImplementedError, match="jobs cancel shop"):
         app.control.purge()
+
+
+def test_a_newer_celery_is_refused_only_if_it_lacks_an_internal(monkeypatch, caplog):
     monkeypatch.setattr(celery, "VERSION", (6, 0, 0))
-    with pytest.raises(ImportError, match="needs Celery"):
-        _internals.check_version()
+    _versions.check_version()
+    assert "is not tested with Celery" in caplog.text
+    monkeypatch.delattr(Request, "_announce_revoked")
+    with pytest.raises(ImportError, match=r"Request\._announce_revoked, which"):
+        _versions.check_version()
+    monkeypatch.setattr(celery, "VERSION", (5, 3, 6))
+    with pytest.raises(ImportError, match="upgrade Celery"):
+        _versions.check_version()
+
+
+@pytest.mark.parametrize("enable_utc", [False, True])
+def test_an_eta_without_a_time_zone_is_read_as_celery_does(enable_utc):
+    app = celery.Celery(broker="workpulling://shop", timezone="Asia/Tokyo", enable_utc=enable_utc)
+    eta = datetime.datetime.now() + datetime.timedelta(days=2)
+    with capture() as jobs:
+        app.send_task("t", eta=eta)
+    headers = {"id": "id", "task": "celery.accumulate", "eta": eta.isoformat()}
+    request = Request(kombu.Message(headers=headers), app=app, body=((), {}, {}), decoded=True)
+    assert _flows.start_of(jobs.submitted[0].payload["message"]) == request.eta
+    assert _flows.start_of({"headers": headers}) is None  # the flow has not waited for an older publisher's message
+
+
+@long
+@pytest.mark.parametrize("by_import", [False, True])
+def test_the_refusal_of_gevent_names_it(by_import, tmp_path):
+    pytest.importorskip("gevent")
+    (tmp_path / "green.py").write_text(
+        "import workpulling.celery\n" * by_import + "import celery\napp = celery.Celery()"
+    )
+    variables = os.environ | {
+        "CELERY_BROKER_URL": "workpulling://shop" if by_import else "workpulling.celery:Transport+workpulling://shop",
+        "WORKPULLING_INTAKE_SOCKET": str(tmp_path / "none"),
+        "PYTHONPATH": os.pathsep.join(sys.path),
+    }
+    command = [sys.executable, "-m", "celery", "-A", "green", "worker", "-P", "gevent"]
+    worker = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=TIMEOUT)
+    assert worker.returncode != 0
+    assert "cannot run under gevent" in worker.stderr
 
 
 @pytest.mark.parametrize("setting", [False, True])

@@ -7,12 +7,12 @@ docs/guides/celery.md in the repository is the manual.
 from celery import signals
 from kombu.transport import TRANSPORT_ALIASES
 
-from ._bootstep import prepare_worker
-from ._internals import check_version
+from . import _versions  # noqa: F401 (its check precedes the imports of internals)
+from ._bootstep import prepare_worker, refuse_unsupported_pool
 from ._transport import Transport
 
 __all__ = ["Transport"]
 
-check_version()
 TRANSPORT_ALIASES["workpulling"] = f"{__name__}:Transport"
 signals.worker_init.connect(prepare_worker)
+signals.celeryd_after_setup.connect(refuse_unsupported_pool)

@@ -20,6 +20,7 @@ from .._errors import IdReused, NotFound, WorkpullingError
 from .._job import log
 from .._listing import job_page
 from .._operations import Flow, JobStatus, option_headers
+from ._ending import publishing
 
 Message = dict[str, Any]
 """A message as Kombu's virtual transports store it."""
@@ -37,10 +38,17 @@ def warn_once(message: str) -> None:
 
 
 def start_of(message: Message) -> datetime.datetime | None:
-    """Returns a task's eta. One without a time zone is left to Celery's worker."""
+    """Returns a task's eta. One that an older publisher stored without a time zone is left to Celery's worker."""
     eta = message["headers"].get("eta")
     start = datetime.datetime.fromisoformat(eta) if eta else None
     return start if start and start.tzinfo else None
+
+
+def _add_time_zone(message: Message) -> None:
+    """Celery reads an eta without a time zone as UTC, whatever the app's timezone and enable_utc are."""
+    headers = message["headers"]
+    if headers.get("eta") and start_of(message) is None:
+        headers["eta"] = datetime.datetime.fromisoformat(headers["eta"]).replace(tzinfo=datetime.UTC).isoformat()
 
 
 class Flows:
@@ -68,11 +76,13 @@ class Flows:
             )
         if message["properties"].get("priority"):
             warn_once("Celery's priorities are ignored; give urgent tasks a queue with a flow of its own")
+        _add_time_zone(message)
         in_task = celery.current_app.current_worker_task is not None
         seconds = max(self._timeout, _PUBLISH_SECONDS_IN_TASK) if in_task else self._timeout
         client = self._clients[self.name_for(queue)]
         try:
-            client._connection.run(_store(client._flow, queue, message, seconds))
+            with publishing():
+                client._connection.run(_store(client._flow, queue, message, seconds))
         except WorkpullingError as error:
             # Kombu does not repeat this error. Its repeat would be a new message, which could run the task twice.
             raise OperationalError(f"flow {client._flow.name}: {error}") from error

@@ -1,5 +1,5 @@
 # mypy: disable-error-code="import-untyped,import-not-found"
-"""Everything that relies on how Celery works inside. Read it against Celery's source before you allow a new version."""
+"""Follows a request in Celery's main process. Read this and _ending.py against the source of each new Celery."""
 
 import contextlib
 import os
@@ -16,12 +16,12 @@ from kombu.exceptions import OperationalError
 
 from .._answer import summary
 from .._errors import Cancelled, Delay, Reject
+from ._ending import NotStarted, Unfinished, is_finishing, is_from_backend
 
-_OLDEST = (5, 4)
-_NEWEST = (5, 6)
 _KILL_SECONDS = 10
 _TRACEBACK_CHARACTERS = 700  # a flow stores 1 KiB of an answer
-_BACKEND_FRAMES = (", in store_result\n", ", in on_chord_part_return\n")
+_BACKEND_DELAY_SECONDS = 5
+_RAN = "the task ran, but a step after it failed; a redrive runs it again and repeats its successors"
 
 Outcome = BaseException | None
 """What a handler would raise, or None to confirm the job."""
@@ -29,14 +29,6 @@ Outcome = BaseException | None
 
 class Interrupted(Exception):
     """The task has not ended by a fault of its own, so its job runs again."""
-
-
-def check_version() -> None:
-    if not _OLDEST <= celery.VERSION[:2] <= _NEWEST:
-        supported = "{}.{} to {}.{}".format(*_OLDEST, *_NEWEST)
-        raise ImportError(
-            f"workpulling.celery needs Celery {supported}, not {celery.__version__}; install one of those"
-        )
 
 
 def starts_at_most_once(task: Any) -> bool:
@@ -135,7 +127,7 @@ class TaskRequest:
     def _failed(self, info: Any, *arguments: Any, **options: Any) -> None:
         outcome = self._outcome_of(info, info.internal or not options.get("return_ok"))
         try:
-            if isinstance(outcome, Interrupted | Cancelled):  # Celery would store a failure
+            if isinstance(outcome, Interrupted | Cancelled) or info.type is NotStarted:  # Celery would store a failure
                 state.task_ready(self._request)
             else:
                 self._on_failure(info, *arguments, **options)
@@ -154,14 +146,24 @@ class TaskRequest:
         match error:
             case exceptions.Reject(requeue=True) if task.acks_late:
                 return Delay(reason="the task has asked to be requeued")
-            case exceptions.Reject():  # retry raises it if it cannot publish
-                runs_again = isinstance(error.reason, OperationalError)
-            case exceptions.WorkerLostError() | exceptions.Terminated() | SystemExit():
+            case Unfinished():
+                return Reject(f"{_RAN}: {str(error)[:_TRACEBACK_CHARACTERS]}")
+            case exceptions.Reject(reason=OperationalError() as cause):  # retry could not publish
+                return Reject(f"{_RAN}: {summary(cause)[:_TRACEBACK_CHARACTERS]}")
+            case exceptions.TimeLimitExceeded() if is_finishing(request.worker_pid):
+                return Reject(f"{_RAN}: the result backend or the flow did not answer")
+            case NotStarted() if starts_at_most_once(task):  # only a delay removes the marker of its start
+                return Delay(_BACKEND_DELAY_SECONDS, summary(error)[:250])
+            case NotStarted():
+                runs_again = True
+            case exceptions.Terminated():  # a cold shutdown sets no flag if the backend fails during it
+                runs_again = request.id not in state.revoked
+            case exceptions.WorkerLostError() | SystemExit():
                 is_stopping = state.should_stop is not None or state.should_terminate is not None
                 runs_again = is_stopping or (task.acks_late and task.reject_on_worker_lost)
             case exceptions.TimeLimitExceeded():
-                runs_again = task.acks_late and not task.acks_on_failure_or_timeout
-            case _:
-                in_backend = any(frame in info.traceback for frame in _BACKEND_FRAMES)
-                runs_again = outside_task and (in_backend or isinstance(error, OperationalError))
+                acks = getattr(task, "acks_on_timeout", None)  # since Celery 5.7
+                runs_again = task.acks_late and not (task.acks_on_failure_or_timeout if acks is None else acks)
+            case _:  # Celery stores the state of an expired or revoked task before a pool accepts it
+                runs_again = request.worker_pid is None and outside_task and is_from_backend(info.traceback)
         return Interrupted(report) if runs_again else Reject(report)
