@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { format } from "node:util";
+import { isError } from "./errors.js";
 import type { Job } from "./job.js";
 
 export interface Scope {
@@ -55,6 +56,13 @@ function tagLines(text: string, id: string): string {
   return text.split("\n").map(tagLine).join("\n");
 }
 
+/** Returns the arguments that print text. Sentry looks for an Error among them, which %c takes without printing it. */
+function keepError(text: string, parts: unknown[]): unknown[] {
+  // Only with Sentry, because a logger that replaces console may not know %c.
+  const error = "__SENTRY__" in globalThis && parts.find(isError);
+  return error ? [`${text.replaceAll("%", "%%")}%c`, error] : [text];
+}
+
 /** Wraps the methods of console that its others, such as table and trace, write through. */
 export function tagConsole(): void {
   if (shared.tagsConsole) return;
@@ -70,7 +78,7 @@ export function tagConsole(): void {
       }
       writing = true;
       try {
-        write(tagLines(format(...parts), job.id));
+        write(...keepError(tagLines(format(...parts), job.id), parts));
       } finally {
         writing = false;
       }
