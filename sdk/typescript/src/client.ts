@@ -33,7 +33,7 @@ import { addTrace } from "./libraries.js";
 import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, type Page, PAGE_JOBS, Results } from "./map.js";
 import { checkOptions } from "./options.js";
-import { type JobStatus, statusOf } from "./status.js";
+import { type JobStatus, repeatsFailedJob, statusOf } from "./status.js";
 
 export interface ClientOptions extends Location {
   /** The seconds for which a request without success is repeated. The default is 120. */
@@ -179,6 +179,8 @@ async function store(
     const response = await flow.send(request, { jobId: id, signal, deadline, strict: deadline !== undefined });
     const receipt = jsonOf(response) as Receipt;
     if (replace && !receipt.new && receipt.state === "confirmed") flow.warnNotReplaced(id);
+    // Without an id of the caller's, coalesce goes on to another one.
+    if (options.id && !replace && repeatsFailedJob(receipt)) flow.warnNotRun(id, receipt.state, batch);
     return receipt;
   } catch (error) {
     if (replace && error instanceof IdReused && error.message.includes("has succeeded")) {

@@ -125,6 +125,7 @@ export class Flow {
   readonly #connection: Connection;
   #nextWarning = 0;
   #nextReplaceWarning = 0;
+  readonly #warnedBatches = new Set<string>();
   #longPolls = 0;
   #pausing = 0;
 
@@ -149,6 +150,20 @@ export class Flow {
       this.name,
       id,
       COALESCE_ADVICE,
+    );
+  }
+
+  /** Warns only once for a batch, because resuming it can repeat many such jobs. */
+  warnNotRun(id: string, state?: string, batch?: string): void {
+    if (batch !== undefined) {
+      if (this.#warnedBatches.has(batch)) return;
+      this.#warnedBatches.add(batch);
+    }
+    console.warn(
+      "workpulling: flow %s: job %j was %s, so nothing was stored; to run it again, pass replace: true",
+      this.name,
+      id,
+      state,
     );
   }
 

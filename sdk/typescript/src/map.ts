@@ -18,6 +18,7 @@ import {
 } from "./flow.js";
 import { addTrace } from "./libraries.js";
 import { checkOptions } from "./options.js";
+import { repeatsFailedJob } from "./status.js";
 import { WarningLog } from "./warning.js";
 
 export interface MapOptions extends JobOptions {
@@ -105,6 +106,7 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
   #taken = 0;
   #stored = 0;
   #skipped = 0;
+  #failedBefore = 0;
   #resumes = false;
   #exhausted = false;
   #closed = false;
@@ -217,6 +219,14 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
     }
   }
 
+  #logSkipped(): void {
+    const notes = [];
+    if (this.#skipped) notes.push(`was resumed; skipped jobs that had succeeded: ${this.#skipped}`);
+    if (this.#failedBefore)
+      notes.push(`has cancelled or dead jobs, which run again only with replace: true (${this.#failedBefore})`);
+    if (notes.length) this.#log(notes.join("; it "));
+  }
+
   #log(text: string): void {
     console.warn("workpulling: flow %s: batch %s %s", this.#flow.name, this.batch, text);
   }
@@ -238,7 +248,7 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
       // A named batch without payloads completes too, because its callback may start the next stage.
       await this.#onBatch("POST", this.#options.batch !== undefined && !this.#taken ? "close?create=true" : "close");
       this.#closed = true;
-      if (this.#skipped) this.#log(`was resumed; skipped jobs that had succeeded: ${this.#skipped}`);
+      this.#logSkipped();
     }
     return due;
   }
@@ -313,6 +323,7 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
         this.#running.set(entry.id, entry);
         this.#refusals = 0;
         if (this.#resumes && receipt.state === "confirmed") this.#skipped++;
+        if (!this.#options.replace && repeatsFailedJob(receipt)) this.#failedBefore++;
       } else if (receipt.problem.type?.endsWith("/batch-cancelled")) {
         cancellation = errors.errorOf(receipt.status, receipt.problem);
       } else if (errors.retriedStatuses.has(receipt.status)) {

@@ -56,3 +56,8 @@ export function statusOf(answer: unknown): JobStatus {
     details: answer as JobStatus["details"],
   };
 }
+
+/** Reports whether a submission has only repeated a job that will not run. */
+export function repeatsFailedJob(receipt: { new?: boolean; state?: string }): boolean {
+  return !receipt.new && ["cancelled", "dead-lettered", "dropped"].includes(receipt.state ?? "");
+}
