@@ -40,7 +40,7 @@ def make_app(directory, options):
     def leave():
         sys.exit(3)
 
-    def note(name, *_):
+    def note(name):  # Celery publishes an errback only if it has one parameter
         (directory / name).touch()
         return held(name)
 

@@ -19,7 +19,7 @@ WAITS = "the result backend fails"
 def hold(shop, way, padding=0, **options):
     """Starts a task that publishes once it is released, and returns its job."""
     first = shop.tasks["publish"].si(way, padding).set(task_id=way, **options)
-    successor = shop.tasks["note"].signature([f"{way}-next"], immutable=not padding)
+    successor = shop.tasks["add"].s("") if padding else shop.tasks["note"].si(f"{way}-next")
     other = shop.tasks["add"].si(1, 1)
     match way:
         case "chain":
