@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -103,7 +104,10 @@ func (v *batchView) applied(e delivery.Applied) {
 	if !v.newest() {
 		return
 	}
-	for _, s := range v.batch.Stores {
+	for i, s := range v.batch.Stores {
+		if e.Result.Stores[i].Verdict == protocol.BodyMismatch {
+			continue // the stored job is another submission's, whose own answer may still be missing
+		}
 		if f := v.w.ledger.byID[s.Job.MessageID]; f != nil && !f.settled && !f.untold {
 			f.holder = v.controllerView
 		}

@@ -8,7 +8,7 @@
 // After every step the invariants of the contract are checked from outside, from what the machines say and what the queue
 // committed, never from the machines' own bookkeeping alone:
 //
-//   - I-1 an unsettled row that a controller was told of is held by it;
+//   - I-1 an unsettled row that a controller was told of is held by it; the refusal of another body under its id does not count;
 //   - I-2 a job is in one live binding at a time, and a job whose confirm was taken over is not dispatched again;
 //   - I-3 worker sequences of a binding are contiguous and never above the demand that the worker sent;
 //   - I-4 deliveries in flight never exceed the granted window;
