@@ -16,6 +16,8 @@ spec:
       maxMilliseconds: 900000
   keys:
     defaultKey: Type # the tasks take turns
+  payload:
+    maxBytes: 8388608 # for long chains and large arguments
   wakeAheadSeconds: 60 # a worker starts this long before a countdown ends
 ---
 apiVersion: workpulling.dev/v1alpha1
