@@ -20,7 +20,7 @@ import (
 
 var slow = flag.Bool("slow", false, "also type-check the projects of init --tasks, and vendor the Go one")
 
-var printedStep = regexp.MustCompile(`(?m)^  (.+)$`)
+var printedStep = regexp.MustCompile(`(?m)^ {2}(.+)$`)
 
 // TestInitTasks runs the steps that init --tasks prints, and then the project's schedule.
 // The go mod steps and the type checks run only with: make test-sdk FOCUS=TestInitTasks ARGS=-slow

@@ -42,7 +42,7 @@ def eventually(check):
 
 
 class Shop:
-    def __init__(self, stack, pool="prefork", control=False, attempts=20, slots=2):
+    def __init__(self, stack, pool="prefork", control=False, attempts=20, slots=2, timeout=3):
         self.stack = stack
         self.dir = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         options = {"socket": str(self.dir / "data/run/intake.sock"), "publish_timeout": TIMEOUT}
@@ -55,7 +55,7 @@ class Shop:
         command = [sys.executable, "-m", "celery", "-A", "celery_shop", "worker", f"-c{slots}", "-P", pool]
         command.append("--pidfile=pid")
         template = {"spec": {"containers": [{"name": "app", "image": "app.invalid/none", "command": command}]}}
-        handler = {"http": {"timeoutSeconds": 3}}
+        handler = {"http": {"timeoutSeconds": timeout}}
         specs = {
             "WorkPullingFlow": {"redelivery": {"maxAttempts": attempts, "backoff": {"initialMilliseconds": 10}}},
             "WorkerPool": {
@@ -178,7 +178,7 @@ def test_a_task_outlasts_the_timeout_and_a_stop_and_runs_again_after_a_kill(star
 
 @long
 def test_a_job_ends_with_its_child(start):
-    shop = start()
+    shop = start(timeout=60)  # a job that is cancelled before its first extension keeps the pool's timeout
     for name in ("willing", "stubborn"):
         result = shop.hold(name, stubborn=name == "stubborn")
         shop.job(result).cancel()
