@@ -200,7 +200,7 @@ class Job:
         try:
             url = f"{self.headers['workpulling-job-url']}/{route}"
             response = sidecar_transport().handle_request(httpx.Request(method, url, content=body))
-            answer = response.read()
+            answer: bytes = response.read()
         except httpx.HTTPError as error:
             failure = repr(error)
         else:
