@@ -200,15 +200,15 @@ broken-worker: |
   | Deployment, tuned, 20 attempts | 7 | 184 | Never | 189 s | 603 |
   | Deployment, tuned, no limit on attempts | 0 | 193 | Never | 198 s | 632 |
 celery: |
-  `make bench-sdk ARGS='--rounds 5 --broker-jobs 1000 --singles 100'` at commit e43fde5b, on two cores of an Intel Xeon.
+  `make bench-sdk ARGS='--only celery-workpulling celery-redis celery-rabbitmq --rounds 5 --broker-jobs 1000 --singles 100'` at commit 165f4562, on two cores of an Intel Xeon.
 
   | Broker | Tasks/s | Median time from `delay()` to the start | CPU time for a task: publisher, servers, worker |
   |---|---|---|---|
-  | A flow with a Local queue | 170 | 6.5 ms | 3.6, 1.7 and 3.3 ms |
-  | A RabbitMQ quorum queue | 260 | 3.6 ms | 2.5, 1.3 and 2.4 ms |
-  | Redis, which writes nothing to disk | 250 | 3.0 ms | 2.8, 0.5 and 3.5 ms |
+  | A flow with a Local queue | 207 | 5.3 ms | 3.4, 1.6 and 3.5 ms |
+  | A RabbitMQ quorum queue | 235 | 4.2 ms | 2.5, 1.4 and 2.7 ms |
+  | Redis, which writes nothing to disk | 225 | 3.8 ms | 3.1, 0.6 and 3.8 ms |
 
-  **A flow reaches 0.75 of RabbitMQ's rate** in the median round, and 0.65 to 0.98 in the others.
+  **A flow reaches 0.89 of RabbitMQ's rate** in the median round, and 0.70 to 0.94 in the others.
 changes: |
   The specs of `make nightly STEPS=e2e-elastic` at commit b73e2812, 2 cores, load average up to 75. The tables below are from the same run, unless they name another.
 
