@@ -49,7 +49,8 @@ func scrapedInCluster(t *testing.T) map[string][]string {
 
 func TestRunServesTheMetricsOfACluster(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, fmt.Sprintf(manifests, "Local"))
+	const withProblem = "spec:\n  schedules: [{name: never, cron: '0 0 30 2 *'}]\n" // so that each gauge has a series
+	b := newBench(t, strings.Replace(fmt.Sprintf(manifests, "Local"), "spec:\n", withProblem, 1))
 	b.start(b.ourApp(appPosted)...)
 	b.submit("jobs", "1", "payload")
 	b.confirmed("jobs", "%7Clocal%7C1")
