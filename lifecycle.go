@@ -67,7 +67,7 @@ func interrupted(ctx context.Context) error {
 // the producer the same deadline, and its answer can arrive before that timer fires.
 func contextError(ctx context.Context) error {
 	err := ctx.Err()
-	if deadline, ok := ctx.Deadline(); err == nil && ok && !time.Now().Before(deadline) {
+	if deadline, ok := ctx.Deadline(); err == nil && ok && !time.Now().Before(deadline) { //nolint:forbidigo // a context uses the real clock
 		return context.DeadlineExceeded
 	}
 	return err

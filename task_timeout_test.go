@@ -58,7 +58,7 @@ func TestTaskTimeoutCanBeExtended(t *testing.T) {
 			began := time.Now()
 			derived, stop := context.WithCancel(ctx)
 			defer stop()
-			time.Sleep(2 * time.Second) // past the worker's timeout
+			time.Sleep(2 * time.Second) //nolint:forbidigo // simulated time passes the worker's timeout
 			ExtendTimeout(derived, 8*time.Second)
 			<-derived.Done()
 			equal(t, derived.Err().Error(), context.DeadlineExceeded.Error())
