@@ -169,6 +169,9 @@ func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement
 
 // releaseHung frees the limits that abandoned attempts no longer use. Call it when no worker is awaited.
 func (p *pacer) releaseHung() {
+	if len(p.hung) == 0 {
+		return
+	}
 	for i, h := range p.hung {
 		if b := h.pod.binding; b == nil || b.reported.Total == 0 || b.reported.RestartWanted {
 			p.hung[i].restarts = true

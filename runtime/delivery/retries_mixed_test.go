@@ -117,19 +117,27 @@ func TestRetriesOfOneTaskDoNotHoldUpAnother(t *testing.T) {
 
 func TestRetriesOfAFailingTaskTakeOnlyTheirOwnTurns(t *testing.T) {
 	const failsAfter = 5 * time.Second
-	s := taskApp
-	s.keyByType = true
-	s.workers = 1
-	s.slots = 2
-	r := startRetryRun(t, s)
-	r.app = func(task string, _ protocol.Delivery) (time.Duration, bool) {
-		return map[string]time.Duration{"long": time.Hour, "short": quickCall, "bad": failsAfter}[task], task != "bad"
+	for name, c := range map[string]struct{ jobs, failures int }{
+		"too few jobs to count as failing": {2, 2},
+		"before it counts as failing":      {3, 3},
+		"once it counts as failing":        {200, 24},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := taskApp
+			s.keyByType = true
+			s.workers = 1
+			s.slots = 2
+			r := startRetryRun(t, s)
+			r.app = func(task string, _ protocol.Delivery) (time.Duration, bool) {
+				return map[string]time.Duration{"long": time.Hour, "short": quickCall, "bad": failsAfter}[task], task != "bad"
+			}
+			r.storeAs("long", "export", "", 1) // it holds the task's share of the slots
+			r.store("bad", c.jobs)
+			r.wait(time.Duration(c.failures) * failsAfter)
+			r.storeAs("short", "export", "", 1)
+			atMost(t, "wait", r.until(time.Hour, func() bool { return r.succeeded == 2 }), 2*failsAfter)
+		})
 	}
-	r.storeAs("long", "export", "", 1) // it holds the task's share of the slots
-	r.store("bad", 200)
-	r.wait(2 * time.Minute)
-	r.storeAs("short", "export", "", 1)
-	atMost(t, "wait", r.until(time.Hour, func() bool { return r.succeeded == 2 }), 2*failsAfter)
 }
 
 func TestRetriesKeepADeclaredBackoff(t *testing.T) {

@@ -53,7 +53,7 @@ func TestOneTaskCannotHurtTheOthers(t *testing.T) {
 	job(healthy[0]).Should(running)
 	failing := submit(20, "fail", arguments{})
 	crashing := submit(5, "crash", arguments{})
-	hanging := submit(1, "hang", arguments{})
+	hanging := submit(3, "hang", arguments{})
 	job(failing[0]).Should(HaveField("Reason", ContainSubstring("ConnectionRefusedError")))
 	job(crashing[0]).Should(HaveField("Reason", ContainSubstring("SIGKILL")))
 	job(hanging[0]).Should(HaveField("Reason", ContainSubstring("timeout")))

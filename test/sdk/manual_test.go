@@ -87,7 +87,7 @@ func (r *reader) follow(page, end string) {
 		default:
 			if excerpt, found := strings.CutPrefix(code, "# part of "); found {
 				r.findExcerpt(excerpt)
-			} else if !strings.HasPrefix(code, "spec:\n") { // a few fields are not a file
+			} else {
 				r.save(code)
 			}
 		}

@@ -13,8 +13,8 @@ func (x *Index) ActiveKeys() int { return x.sums.active }
 // with a runnable job of that priority or a higher one. It returns false if a short search finds none.
 // plain is as in Next.
 //
-// A failing key alone causes no yield, because its retries could take every turn for a day. It keeps
-// its own turn when a key behind it causes one.
+// A key that is likely to fail again causes no yield, because its retries could take every turn for a
+// day. It keeps its own turn when a key behind it causes one.
 func (x *Index) Yield(hash protocol.KeyHash, p protocol.Priority, plain bool, deserves func(protocol.KeyHash) bool) bool {
 	own := classOf(p)
 	for higher := range own + 1 {
@@ -33,7 +33,7 @@ func (x *Index) Yield(hash protocol.KeyHash, p protocol.Priority, plain bool, de
 				continue
 			}
 			first = cmp.Or(first, id)
-			if k.failing() {
+			if x.likelyToFail(k, c) {
 				continue
 			}
 			if c == own {
@@ -45,6 +45,15 @@ func (x *Index) Yield(hash protocol.KeyHash, p protocol.Priority, plain bool, de
 		}
 	}
 	return false
+}
+
+// likelyToFail reports whether a key is failing, or has just failed and has only retries of a class to
+// start. The key must be able to start a job of that class.
+func (x *Index) likelyToFail(k *key, c class) bool {
+	if k.failures == 0 {
+		return false
+	}
+	return k.failing() || x.nodes.at(x.nextOf(k, c, true)).history != untried
 }
 
 // postpone moves the turns that a class has left into the next round, up to a limit.
