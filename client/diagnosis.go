@@ -68,7 +68,7 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 	pools = slices.DeleteFunc(pools, evicted)
 	var found []Diagnosis
 	for _, d := range slices.Concat(deletion, stopping, []Diagnosis{o.noStatus(), o.suspended()}, paused,
-		[]Diagnosis{noWorkers}, stalls, failing, pools, warnings, hindered, []Diagnosis{o.producerUnreachable()}) {
+		[]Diagnosis{noWorkers}, stalls, failing, pools, warnings, hindered, []Diagnosis{o.handlerWarning(), o.producerUnreachable()}) {
 		follows := len(found) > 0 && slices.Contains(consequences, d.Reason)
 		if d.Reason != "" && !follows {
 			found = append(found, d)
@@ -396,6 +396,26 @@ func (o observation) producerUnreachable() Diagnosis {
 	return o.ofFlow(flowstate.Problem{
 		Reason: reasonUnreachable, Severity: v1alpha1.SeverityTransient, Cause: cmp.Or(o.liveError.cause, o.liveError.Message),
 	}.Causing("the operator last saw the flow ready, but it does not answer"))
+}
+
+// progressWarning starts a progress message by which a handler asks for attention. It is a convention
+// instead of a field, so that every SDK and every released sidecar can pass it on.
+const progressWarning = "Warning: "
+
+// handlerWarning reports a running job that says it is held up, which no count of the flow shows.
+func (o observation) handlerWarning() Diagnosis {
+	if o.report == nil {
+		return Diagnosis{}
+	}
+	for _, worker := range o.report.Workers {
+		for _, job := range worker.Jobs {
+			if warning, found := strings.CutPrefix(job.Progress.Message, progressWarning); found {
+				return finding(HealthWarning, "HandlerWarning", fmt.Sprintf("running job %q reports %q", job.ID, warning),
+					"read more with "+o.command("workpulling logs "+o.name))
+			}
+		}
+	}
+	return Diagnosis{}
 }
 
 func (o observation) backlogFull() bool {

@@ -261,6 +261,16 @@ var diagnoses = map[string]struct {
 		},
 		"Warning JobFailing: Job \"a\" has failed several attempts, and is retried; read why with `workpulling jobs get f 'a' -n shop`, then remove the cause or cancel the job.",
 	},
+	"a handler that warns": {
+		func(o *observation) {
+			o.report.Counts.Running = 2
+			o.report.Workers = []Worker{{Jobs: []RunningJob{
+				{ID: "a", Progress: Progress{Message: "frame 9"}},
+				{ID: "b", Progress: Progress{Message: "Warning: no database\x1b"}},
+			}}}
+		},
+		`Warning HandlerWarning: Running job "b" reports "no database\x1b"; read more with ` + "`workpulling logs f -n shop`.",
+	},
 	"a scale-up": {
 		func(o *observation) {
 			o.breakPool(1, v1alpha1.ReasonWorkersUnready, "1 of 2")

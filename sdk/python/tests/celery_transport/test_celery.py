@@ -114,6 +114,10 @@ class Shop:
         pid = int((self.dir / "pid").read_text())
         os.kill(pid, number)
 
+    def status(self):
+        command = [BINARY, "status", "shop", "--data=data"]
+        return subprocess.run(command, cwd=self.dir, capture_output=True, text=True, check=False).stdout
+
     def redrive(self):
         subprocess.run([BINARY, "dead-letters", "redrive", "shop", "--all", "--data=data"], cwd=self.dir, check=True)
 

@@ -93,6 +93,7 @@ def test_an_outage_of_the_backend_repeats_nothing(start, pool, fault):
             hold(shop, way)
         with fault(shop):
             release_until_waiting(shop, ways)
+            eventually(lambda: "reports \"the task waits for Celery's result backend" in shop.status())
         assert runs(shop, ways) == dict.fromkeys(ways, (1, 1))
     assert dead_letters(shop) == ["celery|link_error"]
 

@@ -192,7 +192,7 @@ class JobConsumer(_Service):
 
     def _on_received(self, request: Any, **_: object) -> None:
         if attempt := self._attempts.get(request.message.delivery_tag):
-            attempt.request = TaskRequest(request, attempt.end)
+            attempt.request = TaskRequest(request, attempt.job.headers["workpulling-job-url"], attempt.end)
             if attempt.refusal is not None:
                 attempt.request.fail_unstarted(attempt.refusal)
             if start_of(attempt.message):  # the flow has waited, or somebody has started the job early

@@ -7,6 +7,8 @@ Celery publishes a task's retry or successors before it stores the result, so ea
 import contextlib
 import dataclasses
 import functools
+import http.client
+import json
 import mmap
 import os
 import sys
@@ -15,6 +17,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import Any
+from urllib.parse import urlsplit
 
 from billiard.einfo import ExceptionInfo
 from celery import exceptions, signals, states
@@ -44,6 +47,7 @@ class NotStarted(BaseException):
 
 @dataclasses.dataclass
 class _Run:
+    job_url: str | None
     ended: bool = False
     fault: BaseException | None = None
     """Why the job becomes a dead letter, even if Celery handles the error."""
@@ -53,6 +57,8 @@ class _Run:
 
 
 _run: ContextVar[_Run | None] = ContextVar("run", default=None)
+starting_job_url: ContextVar[str | None] = ContextVar("starting_job_url", default=None)
+"""The sidecar's URL for the job whose task the main process is passing to the pool."""
 
 
 def watch_tasks(pool: Any) -> None:
@@ -61,7 +67,7 @@ def watch_tasks(pool: Any) -> None:
 
     def apply_watched(target: Any, args: Any = (), *more: Any, **options: Any) -> Any:
         if target in (trace.fast_trace_task, trace.trace_task_ret):
-            return apply_async(_trace, (target, *args), *more, **options)
+            return apply_async(_trace, (starting_job_url.get(), target, *args), *more, **options)
         return apply_async(target, args, *more, **options)
 
     pool.apply_async = apply_watched
@@ -121,9 +127,9 @@ def _outside_time_limits(run: _Run) -> Iterator[None]:
         _finishing[pid] = before
 
 
-def _trace(tracer: Callable[..., Any], *arguments: Any) -> Any:
+def _trace(job_url: str | None, tracer: Callable[..., Any], *arguments: Any) -> Any:
     """Returns what Celery's tracer does: whether the task failed, its result or error, and its duration."""
-    run = _Run()
+    run = _Run(job_url)
     token = _run.set(run)
     _finishing[os.getpid()] = False  # a killed child may have had this id
     try:
@@ -194,7 +200,7 @@ def _wrap(backend: Any, name: str, wrapper: Callable[[_Run, Callable[[], Any]], 
 def _retry(run: _Run, call: Callable[[], Any]) -> Any:
     deadline = time.monotonic() + _STORE_SECONDS
     pause = _FIRST_PAUSE_SECONDS
-    with _outside_time_limits(run):
+    with _outside_time_limits(run), contextlib.ExitStack() as at_end:
         while True:
             try:
                 return call()
@@ -207,10 +213,24 @@ def _retry(run: _Run, call: Callable[[], Any]) -> Any:
                     raise
                 if pause == _FIRST_PAUSE_SECONDS:
                     log.warning("the result backend fails; a task waits up to %d s: %s", _STORE_SECONDS, summary(error))
+                    # The error's text can quote the result, which the readers of a status may not see.
+                    _report(run, f"Warning: the task waits for Celery's result backend ({type(error).__name__})")
+                    at_end.callback(_report, run, "")
             time.sleep(pause)
             if uses_django():  # Django keeps a broken connection until the task's end
                 _close_stale_connections(in_use=True)
             pause = min(2 * pause, _MAX_PAUSE_SECONDS)
+
+
+def _report(run: _Run, message: str) -> None:
+    """Sets the job's progress message. It uses a new connection, because a forked child must not share one."""
+    if run.job_url is None:
+        return
+    url = urlsplit(run.job_url)
+    connection = http.client.HTTPConnection(url.netloc, timeout=_MAX_PAUSE_SECONDS)
+    with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(connection):
+        connection.request("POST", f"{url.path}/progress", json.dumps({"message": message}))
+        connection.getresponse()
 
 
 def _store_result(run: _Run, call: Callable[[], Any]) -> Any:

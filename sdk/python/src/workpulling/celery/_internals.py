@@ -16,7 +16,7 @@ from kombu.exceptions import OperationalError
 
 from .._answer import summary
 from .._errors import Cancelled, Delay, Reject
-from ._ending import NotStarted, Unfinished, is_finishing, is_from_backend
+from ._ending import NotStarted, Unfinished, is_finishing, is_from_backend, starting_job_url
 
 _KILL_SECONDS = 10
 _TRACEBACK_CHARACTERS = 700  # a flow stores 1 KiB of an answer
@@ -46,9 +46,10 @@ def starts_at_most_once(task: Any) -> bool:
 class TaskRequest:
     """Reports when one of Celery's requests has really ended, which its acknowledgement does not say."""
 
-    def __init__(self, request: Any, on_end: Callable[[Outcome], None]) -> None:
+    def __init__(self, request: Any, job_url: str, on_end: Callable[[Outcome], None]) -> None:
         self.in_pool = False
         self._request = request
+        self._job_url = job_url
         self._on_end = on_end
         self._kill_at: float | None = None
         self._execute = request.execute_using_pool
@@ -99,6 +100,7 @@ class TaskRequest:
 
     def _execute_using_pool(self, pool: Any, **options: Any) -> Any:
         self.in_pool = True
+        starting_job_url.set(self._job_url)
         try:
             result = self._execute(pool, **options)
         except exceptions.TaskRevokedError:
