@@ -403,7 +403,8 @@ compat: $(BUF) $(GOTESTSUM) sdk/node_modules ## Check that programs, SDKs and st
 	@hack/setup.sh go postgres
 	@$(SDK_PATH) BUF=$(BUF) TEST_SUMMARY='$(TEST_SUMMARY)' hack/compat.sh $(RELEASE)
 
-MODULES = . $(patsubst %/go.mod,%,$(shell find hack test -name go.mod -not -path '*/testdata/*' | sort))
+# hack/tools/keda has no code to lint.
+MODULES = . $(patsubst %/go.mod,%,$(shell find hack test -name go.mod -not -path '*/testdata/*' -not -path 'hack/tools/keda/*' | sort))
 
 .PHONY: lint
 lint: $(GOLANGCI_LINT) ## Lint every Go module (MODULES='dir …' for some)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # verify-modules.sh fails when a go.mod or go.sum is not what `go mod tidy` makes.
+# It skips hack/tools/keda, so that CI does not download KEDA's several hundred modules.
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
@@ -9,5 +10,5 @@ while read -r mod; do
 		echo "$mod is not tidy" >&2
 		status=1
 	fi
-done < <(git ls-files '*go.mod')
+done < <(git ls-files '*go.mod' ':!hack/tools/keda')
 exit "$status"
