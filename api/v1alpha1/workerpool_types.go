@@ -274,17 +274,17 @@ type AutoscalingSpec struct {
 
 	// scaleDownDelaySeconds is how long a worker is kept once it is no longer needed. With
 	// targetWaitSeconds it is an upper limit. A change of the operator's leader restarts
-	// the delay. Defaults to 300.
+	// the delay. Absent means that idle workers leave as the load falls, and within 300
+	// seconds.
 	//
 	// +optional
-	// +kubebuilder:default=300
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=86400
 	ScaleDownDelaySeconds *int32 `json:"scaleDownDelaySeconds,omitempty"`
 
 	// targetWaitSeconds sizes the pool to the fewest workers with which runnable jobs
 	// start within this time, from measured arrivals, job lengths and worker start
-	// times. Absent means one slot for each running or runnable job.
+	// times. Absent means up to one slot for each running or runnable job.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1
@@ -292,7 +292,7 @@ type AutoscalingSpec struct {
 	TargetWaitSeconds int32 `json:"targetWaitSeconds,omitempty"`
 
 	// spareSlots is how many idle slots are kept until the pool has had no job for
-	// scaleDownDelaySeconds. Absent means 0.
+	// scaleDownDelaySeconds, or else 300 seconds. Absent means 0.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0

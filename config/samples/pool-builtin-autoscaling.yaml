@@ -19,7 +19,6 @@ spec:
   autoscaling:
     minReplicas: 0
     maxReplicas: 10
-    scaleDownDelaySeconds: 300
   concurrency: 4
   template:
     metadata:

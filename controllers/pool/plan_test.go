@@ -175,6 +175,26 @@ func TestARolloutToAPausedRevisionIsHeld(t *testing.T) {
 	}
 }
 
+func TestIdleVictimsEmptyOneNodeAfterAnother(t *testing.T) {
+	want := []*workerBuilder{
+		make1("a-asked-for").askedFor(),
+		make1("b-longer").idle(time.Minute), make1("b-shorter").idle(time.Second),
+		make1("c-longer").idle(time.Hour), make1("c-shorter").idle(2 * time.Second),
+		make1("a-longest").idle(2 * time.Hour),
+		make1("a-one-job").busy(1), make1("d-two-jobs").busy(2),
+	}
+	for _, b := range want {
+		b.w.node = b.w.Name[:1]
+	}
+	s := snapshotOf(0, want...)
+	reversed := slices.Clone(s.Workers)
+	slices.Reverse(reversed)
+	byName := cmp.Transformer("name", func(w Worker) string { return w.Name })
+	if diff := cmp.Diff(s.Workers, s.victims(reversed), byName); diff != "" {
+		t.Errorf("order (-want +got):\n%s", diff)
+	}
+}
+
 func TestVictimOrder(t *testing.T) {
 	want := []*workerBuilder{
 		make1("never-started").pending(),

@@ -27,13 +27,15 @@ type demandView struct {
 	// Current is the demand now. While it is Unknown, it is at least replicas.
 	Current int
 	Unknown string
-	// Peak is the highest demand within the scale-down delay.
+	// Peak is the workers that recent jobs justify.
 	Peak int
+	// Delay is the longest that an idle worker stays. Hold is set if some leave sooner; see sizing.Decision.
+	Delay, Hold time.Duration
 	// Added counts the replicas that stand in for stuck or broken workers.
 	Added int
 	// Outage says that the jobs of a flow add no workers.
 	Outage bool
-	// Again is when time alone may change the answer, or 0. A pool with a wait target is planned each second.
+	// Again is when time alone may change the answer, or 0. It is 0 for a pool that is planned each second.
 	Again time.Duration
 	// Sharing says how other pools affect the demand, or is empty.
 	Sharing string
@@ -45,7 +47,7 @@ type demandView struct {
 // has job counts only where targetStatus limits their rate.
 func (d *demandView) active(replicas int) conditions.Condition {
 	replicas -= d.Added
-	why := "the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed"
+	why := d.whyIdle(replicas)
 	switch {
 	case d.Target.Active:
 		why = d.Target.Explanation
@@ -70,6 +72,20 @@ func (d *demandView) active(replicas int) conditions.Condition {
 	return conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAutoscalerActive, why)
 }
 
+// whyIdle says why the pool keeps more replicas than its jobs need, and for how long.
+func (d *demandView) whyIdle(replicas int) string {
+	switch {
+	case d.Hold == 0:
+		return fmt.Sprintf("the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed (%.0f s)", d.Delay.Seconds())
+	case replicas == 1:
+		return fmt.Sprintf("the last worker stays until it has had no job for %.0f s, so that the next job needs no start", d.Delay.Seconds())
+	case d.Hold == d.Delay:
+		return fmt.Sprintf("idle workers stay for %.0f s after a peak in case it returns", d.Hold.Seconds())
+	}
+	return fmt.Sprintf("idle workers stay for %.0f s after a peak in case it returns, and for up to %.0f s if the recent load is likely to need them",
+		d.Hold.Seconds(), d.Delay.Seconds())
+}
+
 // planResize follows the demand down to one worker. The step to zero has checks of its own.
 func (v scaleView) planResize() scalePlan {
 	d := v.Demand
@@ -83,8 +99,12 @@ func (v scaleView) planResize() scalePlan {
 	case v.ScaledObjectUnknown != "" && to < v.Replicas:
 		return holdReplicas(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).withRequeue(scaleRetry)
 	default:
-		why := fmt.Sprintf("it was %d; the jobs need %s now and needed at most %d within the delay, and spec.autoscaling allows %d to %d",
-			v.Replicas, flowstate.Count(d.Current, "worker", "workers"), max(d.Peak, d.Current), d.Min, d.Max)
+		recently := fmt.Sprintf("needed at most %d within the delay", max(d.Peak, d.Current))
+		if d.Hold > 0 {
+			recently = fmt.Sprintf("up to %d for their recent load", max(d.Peak, d.Current))
+		}
+		why := fmt.Sprintf("it was %d; the jobs need %s now and %s, and spec.autoscaling allows %d to %d",
+			v.Replicas, flowstate.Count(d.Current, "worker", "workers"), recently, d.Min, d.Max)
 		return scalePlan{Action: resize, To: to, Why: why + sizing.AddedClause(d.Added)}
 	}
 }
@@ -111,6 +131,9 @@ type demandTracker struct {
 	startTime  time.Duration
 	planned    demandView
 	againAt    time.Time // of planned
+	// message explained the size at reconciledAt.
+	message      string
+	reconciledAt time.Time
 }
 
 // startingWorker is a replica that is not ready.
@@ -151,6 +174,8 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 	}
 	d := r.recordDemand(ctx, o.pool, t)
 	t.planned, t.againAt = d, o.now.Add(d.Again)
+	t.message = d.active(d.Replicas).Message
+	t.reconciledAt = o.now
 	return &d
 }
 
@@ -174,10 +199,12 @@ func (r *Reconciler) demandChanged(ctx context.Context, pool *v1alpha1.WorkerPoo
 	}
 	d, last := r.recordDemand(ctx, pool, t), t.planned
 	changed := d.Unknown != last.Unknown || d.Sharing != last.Sharing || d.Added != last.Added || d.Outage != last.Outage || d.Target != last.Target
-	if pool.Spec.Autoscaling.TargetWaitSeconds > 0 {
+	if plannedEachSecond(pool) {
 		// A reconcile that holds a step back schedules its own retry, so each answer needs only one.
 		t.planned = d
-		return changed || d.Replicas != last.Replicas
+		// The demand of a busy pool crosses its size all the time, so its message follows at a limited rate.
+		messageDue := r.Clock.Since(t.reconciledAt) >= explainEvery && d.active(d.Replicas).Message != t.message
+		return changed || d.Replicas != last.Replicas || messageDue
 	}
 	// The last reconcile has scheduled the next one, which may come too late for a new peak's end.
 	unscheduled := d.Again > 0 && (last.Again == 0 || r.Clock.Now().Add(d.Again).Before(t.againAt))
@@ -190,7 +217,8 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	s := sizing.Settings{
 		Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas),
 		Concurrency: int(pool.WorkerSlots()), SpareSlots: int(ptr.Deref(spec.SpareSlots, 0)),
-		ScaleDownDelay:   time.Duration(ptr.Deref(spec.ScaleDownDelaySeconds, 0)) * time.Second,
+		ScaleDownDelay:   scaleDownDelay(spec),
+		FollowLoad:       spec.ScaleDownDelaySeconds == nil && spec.TargetWaitSeconds == 0,
 		TargetWait:       time.Duration(spec.TargetWaitSeconds) * time.Second,
 		MaxJobsPerWorker: int(pool.Spec.MaxJobsPerWorker),
 	}
@@ -207,17 +235,17 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 		Unknown: numbers.Unknown != "" && numbers.Desired == 0, Partial: numbers.Unknown != "",
 		Runnable: int(numbers.Runnable) + buffered, Running: int(numbers.Held) - buffered,
 		Ended: t.executions.count, EndedSeconds: t.executions.seconds,
-		Claimed: int(numbers.Claimed), LacksCapacity: pool.Status.Shortage.Workers != nil,
+		Claimed: int(numbers.Claimed), HasOverflow: numbers.Outranks, LacksCapacity: pool.Status.Shortage.Workers != nil,
 		RollingOut: t.rollingOut, Finishing: int(numbers.Finishing),
 		Ready: len(t.ready) - broken, Broken: broken, StartTime: t.startTime,
 	}
 	for _, w := range t.starting {
 		o.Starting = append(o.Starting, w.at(o.Now))
 	}
-	d := demandView{Min: s.Min, Max: s.Max, SpareSlots: s.SpareSlots, Unknown: numbers.Unknown, Sharing: numbers.Sharing}
+	d := demandView{Min: s.Min, Max: s.Max, SpareSlots: s.SpareSlots, Delay: s.ScaleDownDelay, Unknown: numbers.Unknown, Sharing: numbers.Sharing}
+	reports.observeWaits(pool.Name, s, &o)
 	if s.TargetWait > 0 {
 		d.Target.Problem = reports.unmeasured()
-		reports.observeWaits(pool.Name, s, &o)
 	}
 	if d.Target.Problem.Found() {
 		s.TargetWait = 0
@@ -226,11 +254,22 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	if s.TargetWait > 0 {
 		d.Target = t.status.update(decision, s, o)
 	} else {
-		d.Again = decision.Again
+		d.Hold = decision.Hold
 		d.Outage = decision.Outage
+	}
+	if !plannedEachSecond(pool) {
+		d.Again = decision.Again
 	}
 	d.Replicas, d.Current, d.Peak, d.Added = decision.Replicas, decision.Demand, decision.Peak, decision.Added
 	return d
+}
+
+// scaleDownDelay returns the longest time for which a pool keeps a worker that it does not need.
+func scaleDownDelay(spec v1alpha1.AutoscalingSpec) time.Duration {
+	if spec.ScaleDownDelaySeconds == nil {
+		return sizing.DefaultDelay
+	}
+	return time.Duration(*spec.ScaleDownDelaySeconds) * time.Second
 }
 
 // scaleMetrics computes the numbers that the scaler would serve for the pool. It adds the reports

@@ -99,7 +99,12 @@ func TestAutoscalingExplainsThePoolsSize(t *testing.T) {
 		"at the maximum": {6, demandView{Replicas: 6, Current: 7, Peak: 6}, "the jobs need more workers than spec.autoscaling.maxReplicas allows"},
 		"at the minimum": {2, demandView{Replicas: 2, Min: 2, Current: 1, Peak: 2}, "the jobs need fewer workers than spec.autoscaling.minReplicas keeps"},
 		"after a peak": {
-			4, demandView{Replicas: 4, Min: 2, Current: 1, Peak: 4}, "the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed",
+			4, demandView{Replicas: 4, Min: 2, Current: 1, Peak: 4, Delay: time.Minute},
+			"the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed (60 s)",
+		},
+		"after a peak, without a delay": {
+			4, demandView{Replicas: 4, Current: 1, Peak: 4, Delay: 5 * time.Minute, Hold: 40 * time.Second},
+			"idle workers stay for 40 s after a peak in case it returns, and for up to 300 s if the recent load is likely to need them",
 		},
 		"spare slots beside another pool": {
 			3, demandView{Replicas: 3, Current: 3, SpareSlots: 2, Sharing: "pool spot takes the rest"},
@@ -132,7 +137,7 @@ func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := s.r.observeDemand(t.Context(), o, &demandTracker{})
-	if diff := cmp.Diff(&demandView{Replicas: 3, Min: 1, Max: 6, Current: 3, Peak: 3}, got); diff != "" {
+	if diff := cmp.Diff(&demandView{Replicas: 3, Min: 1, Max: 6, Current: 3, Peak: 3, Delay: 5 * time.Minute, Hold: 5 * time.Minute}, got); diff != "" {
 		t.Errorf("demand (-want +got):\n%s", diff)
 	}
 }
@@ -175,6 +180,9 @@ func TestOnlyReportsThatChangeThePlanStartAReconcile(t *testing.T) {
 				t.Fatal(err)
 			}
 			got = s.r.observeDemand(t.Context(), o, &known.demand)
+		}
+		if step.want != nil {
+			step.want.Delay = delay
 		}
 		if diff := cmp.Diff(step.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", step.name, diff)

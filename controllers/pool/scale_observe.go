@@ -42,18 +42,21 @@ func (s *scaleState) awakeFor(replicas, limit int, now time.Time) time.Duration 
 // scaleView collects the inputs of planScale that need no request.
 func (r *Reconciler) scaleView(o *observation, state *poolState) scaleView {
 	now, spec := r.Clock.Now(), &o.pool.Spec
-	var limit, idleSeconds int32
+	var limit int32
+	var idleFor time.Duration
 	switch {
 	case o.pool.HasAutoscaling():
-		limit, idleSeconds = spec.Autoscaling.MaxReplicas, ptr.Deref(spec.Autoscaling.ScaleDownDelaySeconds, 0)
+		limit = spec.Autoscaling.MaxReplicas
+		idleFor = scaleDownDelay(spec.Autoscaling)
 	case spec.ScaleToZero != nil:
-		limit, idleSeconds = 1, spec.ScaleToZero.IdleSeconds
+		limit = 1
+		idleFor = time.Duration(spec.ScaleToZero.IdleSeconds) * time.Second
 	default:
 		state.scale = scaleState{}
 		return scaleView{}
 	}
 	v := scaleView{
-		Enabled: true, Replicas: int(o.pool.DesiredReplicas()), IdleFor: time.Duration(idleSeconds) * time.Second,
+		Enabled: true, Replicas: int(o.pool.DesiredReplicas()), IdleFor: idleFor,
 		Workers: o.snapshot.Workers, UnbufferedFlows: o.unbufferedFlows(),
 	}
 	v.AwakeFor = state.scale.awakeFor(v.Replicas, int(limit), now)

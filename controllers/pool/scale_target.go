@@ -1,29 +1,19 @@
 package pool
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/client-go/util/workqueue"
-	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/event"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
-
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
-	"github.com/workpulling/workpulling/internal/operator/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/scaling/sizing"
 )
 
 const (
-	// indexWaitTarget indexes pools by whether they have a wait target.
-	indexWaitTarget = "spec.autoscaling.targetWaitSeconds"
 	// explainEvery is how often the explanation of an unchanged size may cause a status write.
 	explainEvery = 15 * time.Second
 	// A problem with the target is shown once it has lasted for unmetAfter, and until it has been
@@ -31,23 +21,6 @@ const (
 	unmetAfter = 10 * time.Second
 	unmetFor   = time.Minute
 )
-
-func hasWaitTarget(o client.Object) []string {
-	return []string{fmt.Sprint(o.(*v1alpha1.WorkerPool).Spec.Autoscaling.TargetWaitSeconds > 0)}
-}
-
-// followWaitTargets is a source that plans each pool with a wait target once a second, because time
-// alone changes the answer. A plan costs far less than a reconcile.
-func (r *Reconciler) followWaitTargets(ctx context.Context, queue workqueue.TypedRateLimitingInterface[reconcile.Request]) error {
-	enqueue, tick := panics.Enqueue(r.poolsWithChangedDemand), event.GenericEvent{Object: &v1alpha1.WorkerPool{}}
-	go wait.UntilWithContext(ctx, func(ctx context.Context) { enqueue.Generic(ctx, tick, queue) }, time.Second)
-	return nil
-}
-
-func (r *Reconciler) poolsWithChangedDemand(ctx context.Context, _ client.Object) []reconcile.Request {
-	changed := func(pool *v1alpha1.WorkerPool) bool { return r.demandChanged(ctx, pool) }
-	return r.requestsFor(ctx, changed, client.MatchingFields{indexWaitTarget: "true"})
-}
 
 // unmeasured describes a flow whose producer gives a wait target nothing to work with.
 func (f flowReports) unmeasured() flowstate.Problem {
@@ -61,7 +34,7 @@ func (f flowReports) unmeasured() flowstate.Problem {
 	return flowstate.Problem{}
 }
 
-// observeWaits adds to o what only a wait target needs from the reports.
+// observeWaits adds to o what the reports say of why jobs wait. Without a target, every waiting job is late.
 func (f flowReports) observeWaits(pool string, s sizing.Settings, o *sizing.Observation) {
 	o.OnlyScheduled = true
 	for name, report := range f {

@@ -67,7 +67,7 @@ func shortJobs(submitted, ended int64) *protocolv1.FlowStats {
 	}
 }
 
-func TestPoolWithAWaitTarget(t *testing.T) {
+func TestPoolsThatArePlannedEachSecond(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	type result struct {
@@ -75,6 +75,7 @@ func TestPoolWithAWaitTarget(t *testing.T) {
 		Reason         string
 	}
 	burst := func(second int64) *protocolv1.FlowStats { return shortJobs(40, second) }
+	defaults := func(p *v1alpha1.WorkerPool) { p.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MaxReplicas: 6} }
 	for name, tc := range map[string]struct {
 		edit    func(*v1alpha1.WorkerPool)
 		report  func(second int64) *protocolv1.FlowStats
@@ -82,6 +83,15 @@ func TestPoolWithAWaitTarget(t *testing.T) {
 		want    result
 	}{
 		"leaves a burst to its worker, and sleeps before the delay": {nil, burst, 200, result{1, 0, v1alpha1.ReasonAsleep}},
+		"by default, keeps a peak for a start":                      {defaults, burst, 30, result{6, 6, v1alpha1.ReasonAutoscalerActive}},
+		"by default, then keeps what the load needs":                {defaults, burst, 330, result{6, 2, v1alpha1.ReasonAutoscalerActive}},
+		"by default, sleeps after five minutes":                     {defaults, burst, 350, result{6, 0, v1alpha1.ReasonAsleep}},
+		"keeps a worker for a short target without a delay": {
+			func(p *v1alpha1.WorkerPool) {
+				p.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MaxReplicas: 1, TargetWaitSeconds: 10}
+			},
+			burst, 300, result{1, 1, v1alpha1.ReasonWaitTargetUnmet},
+		},
 		"sleeps in spite of spare slots": {
 			func(p *v1alpha1.WorkerPool) { p.Spec.Autoscaling.SpareSlots = ptr.To[int32](2) }, burst, 350, result{3, 0, v1alpha1.ReasonAsleep},
 		},
@@ -122,6 +132,9 @@ func TestPoolWithAWaitTarget(t *testing.T) {
 			for second := range tc.seconds {
 				s.clock.Step(time.Second)
 				s.r.Stats.Accept(client.ObjectKey{Namespace: "shop", Name: "orders"}, tc.report(second))
+				if tc.report(second).InFlight == 0 {
+					s.idleSeconds++
+				}
 				if len(s.r.poolsWithChangedDemand(t.Context(), nil)) > 0 {
 					reconciles++
 					for range 3 { // a step to one, a step to zero, and the status

@@ -62,7 +62,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 		WatchesRawSource(source.Channel(reports, panics.Enqueue(r.poolsOfFlow))).
 		WatchesRawSource(source.Channel(demand, panics.Enqueue(r.poolsScaledByFlow))).
 		WatchesRawSource(source.Channel(admitted, &handler.EnqueueRequestForObject{})).
-		WatchesRawSource(source.Func(r.followWaitTargets)).
+		WatchesRawSource(source.Func(r.planEachSecond)).
 		WithOptions(options).
 		Complete(panics.Reconciler(r, r.Client, func(p *v1alpha1.WorkerPool) *[]metav1.Condition { return &p.Status.Conditions }))
 	if err != nil {
@@ -110,8 +110,8 @@ func addIndexes(ctx context.Context, indexer client.FieldIndexer) error {
 	}); err != nil {
 		return fmt.Errorf("indexing pools by their flow: %w", err)
 	}
-	if err := indexer.IndexField(ctx, &v1alpha1.WorkerPool{}, indexWaitTarget, hasWaitTarget); err != nil {
-		return fmt.Errorf("indexing pools by their wait target: %w", err)
+	if err := indexer.IndexField(ctx, &v1alpha1.WorkerPool{}, indexPlannedEachSecond, plannedEachSecondKeys); err != nil {
+		return fmt.Errorf("indexing pools by how often they are planned: %w", err)
 	}
 	for _, kind := range []client.Object{&corev1.ConfigMap{}, &appsv1.ControllerRevision{}} {
 		if err := indexer.IndexField(ctx, kind, indexPool, poolLabel); err != nil {

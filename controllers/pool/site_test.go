@@ -35,6 +35,9 @@ import (
 
 // site is an API server with one flow, the reconciler of its pools, and kubelets that make every pod ready. All workers are idle.
 type site struct {
+	// idleSeconds is what every worker reports.
+	idleSeconds int64
+
 	t        *testing.T
 	clock    *clocktesting.FakeClock
 	c        client.WithWatch
@@ -121,7 +124,7 @@ func (s *site) funcs() interceptor.Funcs {
 
 // Status implements Control.
 func (s *site) Status(context.Context, workercontrol.Target) (*protocolv1.WorkerStatus, error) {
-	return &protocolv1.WorkerStatus{}, nil
+	return &protocolv1.WorkerStatus{IdleSeconds: s.idleSeconds}, nil
 }
 
 // CordonIfIdle implements Control.

@@ -10,6 +10,7 @@ import (
 func (s Snapshot) victims(workers []Worker) []Worker {
 	failing := s.failingWorkers(workers)
 	abandoned := func(w Worker) bool { return s.unwanted(w) && w.Revision != s.lastGood }
+	byNode := s.emptiestNodeFirst()
 	sorted := slices.Clone(workers)
 	slices.SortFunc(sorted, func(a, b Worker) int {
 		return cmp.Or(
@@ -23,6 +24,7 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 			trueFirst(abandoned(a), abandoned(b)),
 			trueFirst(a.AskedFor, b.AskedFor),
 			trueFirst(a.knownIdle(), b.knownIdle()),
+			byNode(a, b),
 			-cmp.Compare(a.idle(), b.idle()),
 			cmp.Compare(a.load(), b.load()),
 			cmp.Compare(a.Age, b.Age),
@@ -30,6 +32,23 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 		)
 	})
 	return sorted
+}
+
+// emptiestNodeFirst returns an order of idle workers that empties one node after another, because
+// users pay for a node until its last worker has gone. The name keeps equal nodes from taking turns.
+func (s Snapshot) emptiestNodeFirst() func(a, b Worker) int {
+	workersOn := map[string]int{}
+	for _, w := range s.Workers {
+		if w.live() {
+			workersOn[w.node]++
+		}
+	}
+	return func(a, b Worker) int {
+		if !a.knownIdle() || !b.knownIdle() {
+			return 0
+		}
+		return cmp.Or(cmp.Compare(workersOn[a.node], workersOn[b.node]), cmp.Compare(a.node, b.node))
+	}
 }
 
 // failingWorkers returns the UIDs of a rollout's new workers while their jobs hold it. It spares one

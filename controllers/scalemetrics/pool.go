@@ -101,6 +101,7 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 			sum.Runnable += part.runnable
 			sum.Claimed += part.claimed
 			sum.Sharing, sum.Outranked = cmp.Or(sum.Sharing, part.why), sum.Outranked || part.outranked
+			sum.Outranks = sum.Outranks || part.outranks
 			needed = part.held
 			sum.OldestAge = max(sum.OldestAge, of.OldestAge)
 		}

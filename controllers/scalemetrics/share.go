@@ -21,9 +21,9 @@ type taker struct {
 // share is the part of a flow's demand that one pool is sized for.
 type share struct {
 	runnable, held, claimed int64
-	// outranked says that the flow has a pool of a higher preference.
-	outranked bool
-	why       string
+	// outranked says that the flow has a pool of a higher preference, and outranks one of a lower.
+	outranked, outranks bool
+	why                 string
 }
 
 // divide shares the runnable jobs of a flow among its pools, by name.
@@ -49,6 +49,7 @@ func divide(runnable int64, takers []taker) map[string]share {
 		waiting, wanted := split(runnable, equals), split(runnable+movable, equals)
 		for i, t := range equals {
 			s := share{runnable: waiting[i], held: t.held, claimed: max(wanted[i]-waiting[i], 0), outranked: len(rest) < len(takers)}
+			s.outranks = len(lower) > 0
 			switch {
 			case s.outranked:
 				s.why = "it is sized only for the jobs that pools of a higher preference have no room for"

@@ -106,6 +106,10 @@ func TestEveryJobIsOfferedToAPoolWithRoom(t *testing.T) {
 		shares := divide(jobs, takers)
 		var capacity, slots int64
 		for _, p := range takers {
+			hasLower := slices.ContainsFunc(takers, func(other taker) bool { return other.preference < p.preference })
+			if shares[p.name].outranks != hasLower {
+				t.Fatalf("pool %s of %+v has the share %+v", p.name, takers, shares[p.name])
+			}
 			jobs += p.held
 			capacity += p.held + p.roomBeforeFallback
 			slots += min(shares[p.name].held+shares[p.name].claimed+shares[p.name].runnable, p.held+p.roomBeforeFallback)

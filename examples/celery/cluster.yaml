@@ -31,7 +31,6 @@ spec:
   autoscaling:
     minReplicas: 0
     maxReplicas: 2
-    scaleDownDelaySeconds: 300
   handler:
     http:
       timeoutSeconds: 600 # above the longest task, so that a node drain waits for it

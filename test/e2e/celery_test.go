@@ -112,7 +112,7 @@ func newCeleryShop(ctx context.Context) *celeryShop {
 		"--from-literal=PGUSER="+role, "--from-literal=PGPASSWORD=first")).Error().NotTo(HaveOccurred())
 	Expect(kubectl.ApplyFile(ctx, root, images, s.namespace, "examples/celery/cluster.yaml",
 		"registry.invalid/shop", celeryImage,
-		"scaleDownDelaySeconds: 300", "scaleDownDelaySeconds: 10",
+		"maxReplicas: 2", "maxReplicas: 2\n    scaleDownDelaySeconds: 10",
 		"timeoutSeconds: 600", "timeoutSeconds: 25",
 		"wakeAheadSeconds: 60", "wakeAheadSeconds: 1",
 		"replicas: 1", "replicas: 0", // beat would keep the pool awake, and make up for lost tasks

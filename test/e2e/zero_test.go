@@ -187,7 +187,7 @@ var _ = Describe("The sample of spec.autoscaling", Label("elastic", "zero"), fun
 		b.beside(ctx)
 		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/flow.yaml")).To(Succeed())
 		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/pool-builtin-autoscaling.yaml",
-			"maxReplicas: 10", "maxReplicas: 2", "scaleDownDelaySeconds: 300", "scaleDownDelaySeconds: 5",
+			"maxReplicas: 10", "maxReplicas: 2\n    scaleDownDelaySeconds: 5",
 			`"--store=http://effects"`, `"--store=http://effects", "--at-least=5s"`)).To(Succeed())
 		b.wait(ctx, "workpullingflow/documents", "Ready")
 		b.tools(ctx)

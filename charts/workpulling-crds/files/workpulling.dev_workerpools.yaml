@@ -113,19 +113,19 @@ spec:
                     minimum: -1000
                     type: integer
                   scaleDownDelaySeconds:
-                    default: 300
                     description: scaleDownDelaySeconds is how long a worker is kept
                       once it is no longer needed. With targetWaitSeconds it is an
                       upper limit. A change of the operator's leader restarts the
-                      delay. Defaults to 300.
+                      delay. Absent means that idle workers leave as the load falls,
+                      and within 300 seconds.
                     format: int32
                     maximum: 86400
                     minimum: 0
                     type: integer
                   spareSlots:
                     description: spareSlots is how many idle slots are kept until
-                      the pool has had no job for scaleDownDelaySeconds. Absent means
-                      0.
+                      the pool has had no job for scaleDownDelaySeconds, or else 300
+                      seconds. Absent means 0.
                     format: int32
                     maximum: 10000
                     minimum: 0
@@ -133,8 +133,8 @@ spec:
                   targetWaitSeconds:
                     description: targetWaitSeconds sizes the pool to the fewest workers
                       with which runnable jobs start within this time, from measured
-                      arrivals, job lengths and worker start times. Absent means one
-                      slot for each running or runnable job.
+                      arrivals, job lengths and worker start times. Absent means up
+                      to one slot for each running or runnable job.
                     format: int32
                     maximum: 86400
                     minimum: 1

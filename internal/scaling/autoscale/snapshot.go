@@ -35,8 +35,8 @@ type Part struct {
 	Finishing int64
 	// Sharing says how other pools affect the part, or is empty.
 	Sharing string
-	// Outranked says that one of them has a higher preference.
-	Outranked bool
+	// Outranked says that one of them has a higher preference, and Outranks that one has a lower.
+	Outranked, Outranks bool
 }
 
 // Snapshot holds the numbers of all flows and pools at one moment.

@@ -102,6 +102,11 @@ func (l *lengths) record(seconds float64, running, ended int, endedSeconds, minS
 	}
 }
 
+// predictsEnds reports whether the running jobs end about as soon as the earlier ones did.
+func (l *lengths) predictsEnds(minSample time.Duration) bool {
+	return l.known && l.sinceEnd <= max(overdue*l.endedSeconds/l.ends, minSample.Seconds())
+}
+
 // estimate returns the mean length. Short jobs end first, so the time of running jobs counts too.
 // Those that outnumber the ended jobs may just have started, and count only beyond the usual length.
 func (l *lengths) estimate(running int) float64 {

@@ -28,11 +28,8 @@ func (h hpa) run(jobs []Job, start time.Duration) Result {
 			return c.summary()
 		}
 		c.advance(float64(now.Unix()))
-		replicas, wanted := len(c.workers), float64(c.arrived-c.ended)/h.jobsPerReplica
-		if math.Abs(wanted-float64(replicas)) <= 0.1*float64(replicas) {
-			wanted = float64(replicas)
-		}
-		demand := int(math.Ceil(wanted))
+		replicas := len(c.workers)
+		demand := withTolerance(float64(c.arrived-c.ended)/h.jobsPerReplica, replicas)
 		peak, _ := window.record(demand, now, h.window-period) // it counts from a demand's end
 		c.resize(max(demand, min(peak, replicas), h.min))
 	}
@@ -86,4 +83,29 @@ func cheapest(frontier []point, wait float64) float64 {
 		}
 	}
 	return cost
+}
+
+// defaultHPA models an HPA with Kubernetes' default behaviour, and a target of one job for each slot. It
+// scales to zero, and its cost ends when it has, as a pool's does. phase is the time of its first decision.
+func defaultHPA(jobs []Job, s Settings, start, phase time.Duration) Result {
+	const period, stabilization = 15 * time.Second, 5 * time.Minute
+	c := newCluster(jobs, s, start)
+	var window demandWindow
+	for now := time.Unix(0, 0).Add(phase); !c.done() || len(c.workers) > 0; now = now.Add(period) {
+		c.advance(float64(now.Unix()))
+		replicas := len(c.workers)
+		demand := withTolerance(float64(c.arrived-c.ended)/float64(s.Concurrency), replicas)
+		peak, _ := window.record(demand, now, stabilization-period)
+		growthLimit := max(2*replicas, replicas+4)
+		c.resize(min(max(demand, min(peak, replicas)), growthLimit, s.Max))
+	}
+	return c.summary()
+}
+
+// withTolerance returns the replicas that an HPA asks for. It ignores a difference of up to 10 %.
+func withTolerance(wanted float64, replicas int) int {
+	if math.Abs(wanted-float64(replicas)) <= 0.1*float64(replicas) {
+		return replicas
+	}
+	return int(math.Ceil(wanted))
 }

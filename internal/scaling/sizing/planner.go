@@ -5,6 +5,7 @@ package sizing
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -15,7 +16,9 @@ type Settings struct {
 	Concurrency    int
 	SpareSlots     int
 	ScaleDownDelay time.Duration
-	// TargetWait is 0 for one slot for each running or runnable job.
+	// FollowLoad lets idle workers leave before ScaleDownDelay. It is for pools that set no delay.
+	FollowLoad bool
+	// TargetWait is 0 for no target.
 	TargetWait time.Duration
 	// MaxJobsPerWorker is 0 for no limit.
 	MaxJobsPerWorker int
@@ -45,6 +48,8 @@ type Observation struct {
 	HeldBack bool
 	// Claimed counts the slots that the pool takes over from pools of a lower preference.
 	Claimed int
+	// HasOverflow says that such a pool gets the jobs that this one has no room for.
+	HasOverflow bool
 	// Failing counts those of Runnable, Running and Claimed that belong to flows in an outage.
 	Failing int
 	// LacksCapacity says that some of the pool's workers lack a node or quota.
@@ -62,6 +67,14 @@ type Observation struct {
 	StartTime time.Duration
 }
 
+// endedSince returns the increase of Ended and EndedSeconds, or false after a reset.
+func (o Observation) endedSince(last Observation) (ended int, seconds float64, ok bool) {
+	if o.Ended >= last.Ended && o.EndedSeconds >= last.EndedSeconds {
+		return int(min(o.Ended-last.Ended, math.MaxInt32)), o.EndedSeconds - last.EndedSeconds, true
+	}
+	return 0, 0, false
+}
+
 // Start is a worker that is not ready.
 type Start struct {
 	// Age is since its creation. Unready is for how long it has been unready on a node, or 0 without one.
@@ -76,6 +89,8 @@ type Decision struct {
 	Demand int
 	// Peak is the workers that recent jobs justify, up to Max. It keeps workers, but adds none.
 	Peak int
+	// Hold is how long a peak keeps its workers while the pool follows its load, and otherwise 0.
+	Hold time.Duration
 	// Added counts the replicas that stand in for stuck or broken workers.
 	Added int
 	// Outage says that the demand would be higher if no flow were in an outage.
@@ -100,6 +115,8 @@ type Planner struct {
 	// wait is nil without a wait target.
 	wait  *waitRule
 	floor floor
+	// load is nil unless the pool follows its load, and knows all its jobs.
+	load *loadRule
 }
 
 // Plan records an observation and decides. Call it for every report, and after Decision.Again.
@@ -118,7 +135,7 @@ func (p *Planner) Plan(s Settings, o Observation) Decision {
 		o.Replicas = max(o.Replicas-stuck-o.Broken, min(o.Replicas, o.Ready+len(o.Starting)))
 	}
 
-	// One slot for each job is the rule without a wait target, and the upper bound with one.
+	// One slot for each job is the rule with only a delay, and the upper bound of the other two.
 	d := Decision{Demand: s.slotPerJob(o)}
 	d.Peak, d.Again = p.window.record(min(d.Demand, s.Max), o.Now, s.ScaleDownDelay)
 	if s.TargetWait <= 0 {
@@ -128,6 +145,14 @@ func (p *Planner) Plan(s Settings, o Observation) Decision {
 			p.wait = newWaitRule(o)
 		}
 		d = p.wait.lower(d, s, o)
+	}
+	if !s.FollowLoad || s.TargetWait > 0 || o.Unknown || o.Partial {
+		p.load = nil
+	} else {
+		if p.load == nil {
+			p.load = newLoadRule(s, o)
+		}
+		d = p.load.lower(d, s, o)
 	}
 	if o.Partial {
 		d.Peak = max(d.Peak, o.Replicas)

@@ -16,6 +16,9 @@ import (
 
 const troubleStart = 30 * time.Second
 
+// rules has settings for a fixed delay, a wait target and the defaults.
+var rules = []Settings{withTarget(0), withTarget(4 * troubleStart), withDefaults()}
+
 // evict ends a worker at once. Its jobs run again.
 func (c *cluster) evict(w *worker) {
 	c.events = slices.DeleteFunc(c.events, func(e event) bool {
@@ -108,15 +111,14 @@ func TestTroublesCostLittleAloneAndInPairs(t *testing.T) {
 	names := slices.Sorted(maps.Keys(troubles))
 	for _, load := range []float64{0.5, 8} {
 		jobs := shape{hours: 2, load: constant(load), length: logNormal(0.5)}.generate(1, 60)
-		for _, target := range []time.Duration{0, 4 * troubleStart} {
+		for rule, s := range rules {
 			for _, limit := range []int{0, 5} {
-				s := withTarget(target)
 				s.MaxJobsPerWorker = limit
 				calm := troubled(t, jobs, s)
 				for i, first := range names {
 					for _, second := range names[i:] {
 						both := slices.Compact([]string{first, second})
-						t.Run(fmt.Sprint(load, target, limit, both), func(t *testing.T) {
+						t.Run(fmt.Sprint(load, rule, limit, both), func(t *testing.T) {
 							got := troubled(t, jobs, s, both...)
 							if got.WaitSeconds.P95 > 1.25*4*troubleStart.Seconds() || got.PodSeconds > 1.3*calm.PodSeconds || got.PodsStarted > calm.PodsStarted*5/4+20 {
 								t.Errorf("got %+v; without troubles %+v", got, calm)
@@ -133,15 +135,15 @@ func TestOutageAddsNoWorkersBesideOtherTroubles(t *testing.T) {
 	const from, until = 900, 1500
 	jobs := shape{hours: 0.5, load: constant(4), length: logNormal(0.5)}.generate(1, 60)
 	for name, trouble := range troubles {
-		for variant := range 8 {
-			s := withTarget(time.Duration(variant&1) * 4 * troubleStart)
+		for variant := range 4 * len(rules) {
+			s := rules[variant/4]
 			s.SpareSlots = variant & 2
 			c := newCluster(jobs, s, troubleStart)
 			step, sizes := trouble(c, rand.New(rand.NewPCG(1, 1))), []int(nil)
 			c.eachSecond = func() {
 				sizes = append(sizes, len(c.workers))
 				c.outage = c.now >= from && c.now < until
-				c.partial = variant&4 != 0 && c.now < until+30
+				c.partial = variant&1 != 0 && c.now < until+30
 				if c.outage {
 					step(int(c.now) - from)
 				}
@@ -152,7 +154,7 @@ func TestOutageAddsNoWorkersBesideOtherTroubles(t *testing.T) {
 			if before, during, after := sizes[from], slices.Max(sizes[from:until]), sizes[until+30]; during > before || after <= before {
 				t.Errorf("%s, variant %d: %d workers before the outage, up to %d in it, and %d after it", name, variant, before, during, after)
 			}
-			if variant&4 != 0 && !slices.IsSorted(sizes[:from]) {
+			if variant&1 != 0 && !slices.IsSorted(sizes[:from]) {
 				t.Errorf("%s, variant %d: the pool shrank while a flow was unknown", name, variant)
 			}
 		}

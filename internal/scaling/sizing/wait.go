@@ -87,15 +87,15 @@ func (r *waitRule) lower(d Decision, s Settings, o Observation) Decision {
 func (s Settings) period() time.Duration { return max(time.Second, s.TargetWait/100) }
 
 func (r *waitRule) record(s Settings, o Observation, span time.Duration) {
-	ended, target := 0, s.TargetWait
-	if o.Ended >= r.last.Ended && o.EndedSeconds >= r.last.EndedSeconds {
-		ended = int(min(o.Ended-r.last.Ended, math.MaxInt32))
-		if ended > 0 || o.EndedSeconds > r.last.EndedSeconds {
+	target := s.TargetWait
+	ended, endedSeconds, ok := o.endedSince(r.last)
+	if ok {
+		if ended > 0 || endedSeconds > 0 {
 			r.onlyFailures = ended == 0
 		}
 		seconds := max(o.Now.Sub(r.last.Now).Seconds(), 0)
-		minSample := max(trial*target.Seconds(), 3*reportDelay.Seconds())
-		endedSeconds := o.EndedSeconds - r.last.EndedSeconds + float64(ended)*s.startShare(o.StartTime)
+		minSample := max(trial*target.Seconds(), minLengthSample.Seconds())
+		endedSeconds += float64(ended) * s.startShare(o.StartTime)
 		r.lengths.record(seconds, r.last.Running, ended, endedSeconds, minSample)
 		longAfter := s.LongAfter().Seconds()
 		changed := r.mixture.record(seconds, o.Long-r.last.Long, ended, endedSeconds, longAfter)
