@@ -55,8 +55,8 @@ func command(ctx context.Context) error {
 	o := options{systems: allSystems}
 	flag.StringVar(&o.scenario, "scenario", scenarioElastic, "elastic, slow-start, broken-worker or start; -systems applies only to the first")
 	flag.StringVar(&o.cli, "cli", "bin/workpulling", "the command line, whose simulation slow-start checks")
-	flag.Uint64Var(&o.seed, "seed", 1, "seed of the trace; slow-start also runs the next two")
-	flag.Float64Var(&o.scale, "scale", 1, "factor for all times of the trace, or for the number of jobs in broken-worker and start, for a quick trial; the HPA's period and grace periods stay")
+	flag.Uint64Var(&o.seed, "seed", 1, "seed of the trace")
+	flag.Float64Var(&o.scale, "scale", 1, "factor for all times of the trace, or for the number of jobs in broken-worker and start, for a quick trial; the autoscalers' periods and delays and the grace periods stay")
 	flag.DurationVar(&o.window, "window", 30*time.Second, "the HPAs' stabilization window for scaling down")
 	flag.Func("systems", "comma-separated `names` from autoscaling, pool, deployment, tuned and job (default all)", func(names string) (err error) {
 		o.systems, err = chooseSystems(names)

@@ -31,12 +31,6 @@ func (b *bench) run(ctx context.Context, t trace) (*record, error) {
 	if err := b.applyAutoscalers(ctx); err != nil {
 		return nil, err
 	}
-	if b.scenario == scenarioSlowStart {
-		// An HPA needs a first replica, which must not load its model ahead of the pools.
-		if err := b.kubectl.Do(ctx, "delete", "pods", "--all-namespaces", "--selector=app=worker", "--wait=false"); err != nil {
-			return nil, err
-		}
-	}
 	start, lastEvent := b.recorder.begin(), t.Drain
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
@@ -80,10 +74,13 @@ func (b *bench) run(ctx context.Context, t trace) (*record, error) {
 func (b *bench) applyAutoscalers(ctx context.Context) error {
 	var documents []string
 	for _, s := range b.systems {
-		if !s.HPA {
+		name := "autoscaler"
+		if s.KEDA {
+			name = "ScaledObject"
+		} else if !s.HPA {
 			continue
 		}
-		text, err := render("autoscaler", b.values(s))
+		text, err := render(name, b.values(s))
 		if err != nil {
 			return err
 		}

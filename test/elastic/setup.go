@@ -42,6 +42,7 @@ type bench struct {
 	// host is this machine's address on the cluster's network.
 	host            string
 	broker          *rabbitserver.Server
+	managementURL   string
 	scaler          keda.ExternalScalerClient
 	recorder        recorder
 	recorderAddress string
@@ -54,7 +55,12 @@ type bench struct {
 // setUp leaves each system that has an HPA with one ready worker. Call close even if it fails.
 func (b *bench) setUp(ctx context.Context) error {
 	b.submitters = map[string]submitter{}
-	for _, step := range []func(context.Context) error{b.startCluster, b.startBroker, b.startRecorder, b.installSystems, b.startAdapter} {
+	steps := []func(context.Context) error{b.startCluster, b.startBroker, b.startRecorder, b.installSystems, b.startAdapter}
+	if b.scenario == scenarioSlowStart {
+		// A cluster has one provider of external metrics, so KEDA replaces the adapter.
+		steps = []func(context.Context) error{b.startCluster, b.enableManagement, b.startBroker, b.startRecorder, b.installSystems, b.installKEDA}
+	}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -147,7 +153,7 @@ func (b *bench) startRecorder(ctx context.Context) error {
 func (b *bench) values(s system) manifestValues {
 	return manifestValues{
 		system: s, Image: b.images.AppRepository + ":" + b.images.Tag, Program: b.worker, Recorder: b.recorderAddress, Broker: b.broker.URL(),
-		Version: int(b.version.Load()), MaxPods: cmp.Or(s.PodLimit, maxPods), WindowSeconds: cmp.Or(s.DelaySeconds, int(b.window/time.Second)),
+		Version: int(b.version.Load()), MaxPods: cmp.Or(s.PodLimit, maxPods), WindowSeconds: int(b.window / time.Second), Management: b.managementURL,
 	}
 }
 

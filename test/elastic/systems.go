@@ -27,10 +27,14 @@ type system struct {
 	GraceSeconds int
 	// HPA says that a HorizontalPodAutoscaler scales the system. A pool without one has spec.autoscaling.
 	HPA bool
+	// KEDA says that KEDA scales the Deployment from zero, by the length of its queue.
+	KEDA bool
 	// LoadSeconds is how long the worker program takes to start.
 	LoadSeconds int
-	// DelaySeconds is the scale-down delay or the HPA's window, and TargetSeconds the wait target.
-	DelaySeconds, TargetSeconds int
+	// DefaultDelay leaves out a pool's scaleDownDelaySeconds, which is otherwise 0.
+	DefaultDelay bool
+	// TargetSeconds is a pool's wait target.
+	TargetSeconds int
 	// PodLimit and Trace, if set, replace maxPods and the run's trace.
 	PodLimit int
 	Trace    *trace
@@ -56,8 +60,8 @@ var allSystems = []system{
 // manifestValues are what the templates of a system read.
 type manifestValues struct {
 	system
-	Image, Program, Recorder, Broker string
-	Version, MaxPods, WindowSeconds  int
+	Image, Program, Recorder, Broker, Management string
+	Version, MaxPods, WindowSeconds              int
 }
 
 //go:embed manifests.yaml.tmpl
