@@ -71,8 +71,8 @@ func (r *record) slowStartTable(ctx context.Context, o options) (string, error) 
 			return "", err
 		}
 		title := h.System.Title
-		if h.podsAt(h.System.Trace.Jobs[slowJobsPerBurst].Arrival) > 0 || h.podsAt(r.End) > 0 {
-			title += " (did not reach zero after a burst)"
+		if h.podsAt(0) > 0 || h.podsAt(h.System.Trace.Jobs[slowJobsPerBurst].Arrival) > 0 || h.podsAt(r.End) > 0 {
+			title += " (not at zero before and after each burst)"
 		}
 		// The slower starts may include time in which a ready worker had no job.
 		start := h.starts()[0]
