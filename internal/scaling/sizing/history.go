@@ -102,9 +102,12 @@ func (l *lengths) record(seconds float64, running, ended int, endedSeconds, minS
 	}
 }
 
+// endedMean returns the mean seconds of the jobs that have ended.
+func (l *lengths) endedMean() float64 { return max(l.endedSeconds/l.ends, minLength) }
+
 // predictsEnds reports whether the running jobs end about as soon as the earlier ones did.
 func (l *lengths) predictsEnds(minSample time.Duration) bool {
-	return l.known && l.sinceEnd <= max(overdue*l.endedSeconds/l.ends, minSample.Seconds())
+	return l.known && l.sinceEnd <= max(overdue*l.endedMean(), minSample.Seconds())
 }
 
 // estimate returns the mean length. Short jobs end first, so the time of running jobs counts too.

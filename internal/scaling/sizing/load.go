@@ -60,7 +60,8 @@ func (r *loadRule) lower(d Decision, s Settings, o Observation) Decision {
 	hold := holdFor(o.StartTime)
 	slotPerJob := d.Demand
 	if !hindered && r.mayShareSlots(s, o, hold) {
-		jobsPerSlot := max(hold.Seconds()/sharedWaitsPerHold/r.lengths.mean, 1)
+		// The mean that includes running jobs counts each for a whole report, far too much for short ones.
+		jobsPerSlot := max(hold.Seconds()/sharedWaitsPerHold/r.lengths.endedMean(), 1)
 		o.Runnable = int(math.Ceil(float64(o.Runnable) / jobsPerSlot))
 		d.Demand = s.slotPerJob(o)
 	}
@@ -71,6 +72,7 @@ func (r *loadRule) lower(d Decision, s Settings, o Observation) Decision {
 	}
 	d.Peak = min(d.Peak, max(peak, slotPerJob, s.workersFor(max(slotsFor(r.load), 1))))
 	d.Hold = min(hold, s.ScaleDownDelay)
+	d.Demand = max(d.Demand, min(slotPerJob, o.Replicas)) // a worker that a waiting job can use is not idle
 	if d.Demand < slotPerJob || d.Demand < o.Replicas && d.Peak > s.Min {
 		d.againIn(time.Second)
 	}

@@ -102,6 +102,7 @@ func TestWhenShortJobsShareSlots(t *testing.T) {
 		"more jobs behind a limit":       {func(_ *Settings, o *Observation) { o.HeldBack = true }, 10, slotPerJob},
 		"an overflow pool without jobs":  {func(_ *Settings, o *Observation) { o.HasOverflow = true }, 10, shared},
 		"an overflow pool with jobs":     {func(s *Settings, o *Observation) { s.Max, o.HasOverflow = 20, true }, 10, slotPerJob},
+		"workers that exist anyway":      {func(_ *Settings, o *Observation) { o.Replicas = 9 }, 10, 9},
 		"spare slots":                    {func(s *Settings, _ *Observation) { s.SpareSlots = 2 }, 10, shared + 2},
 		"a pod for each job":             {func(s *Settings, _ *Observation) { s.MaxJobsPerWorker = 1 }, 10, slotPerJob},
 		"a producer that times no job":   {func(_ *Settings, o *Observation) { o.Ended, o.EndedSeconds = 0, 0 }, 10, slotPerJob},
@@ -121,6 +122,15 @@ func TestWhenShortJobsShareSlots(t *testing.T) {
 		if d.Demand != tc.want {
 			t.Errorf("%s: got %+v, want a demand of %d", name, d, tc.want)
 		}
+	}
+}
+
+// The 100 s of work need ten slots. When those run, the jobs that still wait ask for up to ten more.
+func TestSecondBurstOfTinyJobsStartsFewWorkers(t *testing.T) {
+	first := batch(2000, 0, 0.05)
+	before := simulate(t, first, withDefaults(), 25*time.Second).PodsStarted
+	if got := simulate(t, append(first, batch(2000, 900, 0.05)...), withDefaults(), 25*time.Second); got.PodsStarted > before+20 {
+		t.Errorf("got %+v, with %d starts in the first burst", got, before)
 	}
 }
 
