@@ -463,21 +463,15 @@ seeds: |
 
   Seeds 1 to 20,000 broke no invariant.
 slow-start: |
-  `make bench-elastic SCENARIO=slow-start ARGS='-seed 1 -scale 1'` at commit e43fde5b5af4, 2 cores, load average 0.45.
+  `make bench-elastic SCENARIO=slow-start ARGS='-seed 1 -scale 1'` at commit 2f6d7de4772c, 2 cores, load average 0.87.
 
-  Every system completed all 24 jobs, which are 127 seconds of work.
+  Every system completed all 48 jobs, which are 254 seconds of work.
 
-  | System | Start | Pod seconds | Simulated | Wait p50 | Simulated | Wait p95 | Simulated |
-  |---|--:|--:|--:|--:|--:|--:|--:|
-  | Seed 1: WorkerPool, defaults | 36 s | 1196 | 1195 (-0 %) | 21 s | 19 s | 40 s | 37 s |
-  | Seed 1: WorkerPool, wait target | 36 s | 237 | 218 (-8 %) | 47 s | 43 s | 55 s | 50 s |
-  | Seed 1: Deployment, HPA | 32 s | 1112 |  | 23 s |  | 39 s |  |
-  | Seed 2: WorkerPool, defaults | 37 s | 1196 | 1195 (-0 %) | 2 s | 0 s | 40 s | 38 s |
-  | Seed 2: WorkerPool, wait target | 36 s | 246 | 229 (-7 %) | 32 s | 28 s | 48 s | 42 s |
-  | Seed 2: Deployment, HPA | 32 s | 1100 |  | 2 s |  | 39 s |  |
-  | Seed 3: WorkerPool, defaults | 38 s | 1239 | 1236 (-0 %) | 6 s | 5 s | 40 s | 40 s |
-  | Seed 3: WorkerPool, wait target | 34 s | 256 | 241 (-6 %) | 26 s | 23 s | 62 s | 57 s |
-  | Seed 3: Deployment, HPA | 33 s | 1146 |  | 7 s |  | 42 s |  |
+  | System | Start | Pod seconds | Simulated | Wait p50 | Simulated | Wait p95 | Simulated | Pod starts | Simulated |
+  |---|--:|--:|--:|--:|--:|--:|--:|--:|--:|
+  | WorkerPool, defaults | 31 s | 2236 | 2213 (-1 %) | 32 s | 32 s | 35 s | 34 s | 20 | 20 |
+  | Deployment, KEDA's defaults | 31 s | 6746 |  | 56 s |  | 71 s |  | 20 |  |
+  | WorkerPool, wait target | 31 s | 512 | 522 (+2 %) | 46 s | 46 s | 76 s | 76 s | 8 | 8 |
 soak: |
   `make bench ARGS='-only ^direct-local$$ -soak 30m -write test/results/results.yaml'` at commit 9114b33201b6.
   Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 13.56. Steal time: 3%.
