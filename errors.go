@@ -15,7 +15,7 @@ var (
 	// ErrUnavailable: the answer cannot be had now, because the flow is loading, out of reach or stopping, or its queue is down. The job may
 	// or may not be stored; submitting it again under the same ID is safe.
 	ErrUnavailable = errors.New("workpulling: unavailable")
-	// ErrSuspended: the flow takes no new jobs. Nothing was stored.
+	// ErrSuspended: the flow takes no new jobs. This call stored nothing, but an earlier one with the ID may have.
 	ErrSuspended = errors.New("workpulling: the flow takes no new jobs")
 	// ErrQueueFull: the queue has no room, because its volume or its database is full or read-only. Nothing was stored; what was stored before
 	// goes on. It comes with ErrUnavailable, for whom submitting again is all that counts.
@@ -51,7 +51,7 @@ var (
 	ErrNoIdentity = errors.New("workpulling: no identity: outside of Kubernetes use SharedSecret")
 )
 
-// BackPressureError says that the flow has no room for another job now. Nothing was stored.
+// BackPressureError says that the flow has no room for another job now. As with ErrSuspended, this call stored nothing.
 type BackPressureError struct {
 	// RetryAfter is when to try again.
 	RetryAfter time.Duration

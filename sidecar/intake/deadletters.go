@@ -23,28 +23,27 @@ func listDeadLetters(w http.ResponseWriter, r *http.Request, s jobs.Service) err
 		return err
 	}
 	letters, next, err := s.DeadLetters(r.Context(), filter, after, limit)
+	if err == nil && filter.Type == "" {
+		err = s.AddTypes(r.Context(), letters)
+	}
 	if err != nil {
 		return err
 	}
-	items, err := s.DescribeDeadLetters(r.Context(), letters...)
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, typeJSON, jobjson.Page[jobjson.DeadLetter]{Items: items, Next: next})
+	writePage(w, letters, next, func(l jobjson.DeadLetter) jobjson.DeadLetter { return l })
 	return nil
 }
 
 // findDeadLetter returns the dead letter that the path names by its sequence.
-func findDeadLetter(r *http.Request, s jobs.Service) (queue.DeadLetter, error) {
+func findDeadLetter(r *http.Request, s jobs.Service) (jobjson.DeadLetter, error) {
 	seq, err := sequenceOf(r)
 	if err != nil {
-		return queue.DeadLetter{}, err
+		return jobjson.DeadLetter{}, err
 	}
 	letter, err := s.DeadLetter(r.Context(), seq)
 	if err != nil {
-		return queue.DeadLetter{}, err
+		return jobjson.DeadLetter{}, err
 	}
-	return letter, checkIdentity(r, letter.JobRef)
+	return letter, checkIdentity(r, jobs.RefOf(letter))
 }
 
 func showDeadLetter(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
@@ -52,8 +51,8 @@ func showDeadLetter(w http.ResponseWriter, r *http.Request, s jobs.Service) erro
 	if err != nil {
 		return err
 	}
-	items, err := s.DescribeDeadLetters(r.Context(), letter)
-	if err != nil {
+	items := []jobjson.DeadLetter{letter}
+	if err := s.AddTypes(r.Context(), items); err != nil {
 		return err
 	}
 	writeJSON(w, http.StatusOK, typeJSON, items[0])
@@ -69,7 +68,7 @@ func (i *Intake) readDeadLetterPayload(w http.ResponseWriter, r *http.Request, s
 	if err != nil {
 		return err
 	}
-	return i.whileHeld(job.Payload, func() { writePayload(w, job, fmt.Sprint("dead-letter-", letter.StoreSeq)) })
+	return i.whileHeld(job.Payload, func() { writePayload(w, job, fmt.Sprint("dead-letter-", letter.Sequence)) })
 }
 
 // decideOne applies a decision to the dead letter that the path names.
@@ -79,7 +78,7 @@ func (i *Intake) decideOne(decision jobs.Decision) action {
 		if err != nil {
 			return err
 		}
-		return decide(w, r, s, decision, letter.JobRef)
+		return decide(w, r, s, decision, jobs.RefOf(letter))
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"mime"
 	"net/http"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -59,12 +59,19 @@ func decodeJobs(header http.Header, kind, scope string, body []byte) ([]decoded,
 type decoded struct {
 	job  protocol.Job
 	err  error
-	plan jobs.ReplacementPlan
 	file string // see takeFileName
 	// raw is the event in JSON format, or the body that came with the headers in binary. It is kept for
 	// legacyJob and is valid as long as the request's body.
 	raw    []byte
 	binary http.Header
+}
+
+// takeFileName moves the file's name out of a job, so that its digest is the same without one.
+func (d *decoded) takeFileName() {
+	if name, ok := d.job.Headers[extensionFile]; ok {
+		d.file = batches.FileName(name)
+		delete(d.job.Headers, extensionFile)
+	}
 }
 
 func malformed(format string, args ...any) error {

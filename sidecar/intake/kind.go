@@ -98,7 +98,7 @@ var (
 		"It will not run again. To run the work after all, submit it with Workpulling-Replace: true, or under a new id.")
 
 	jobProblems = map[jobs.Problem]Kind{
-		jobs.Cancelled: kindCancelled, jobs.DeadLettered: kindDeadLettered, jobs.Damaged: kindDamaged,
+		jobs.Cancelled: kindCancelled, jobs.DeadLettered: kindDeadLettered, jobs.Damaged: kindDamaged, jobs.Mismatch: kindMismatch,
 		jobs.NotFinished: kind(http.StatusConflict, string(jobs.NotFinished), "The job has not finished",
 			"It has no result yet. Ask again, with wait=confirmed to wait for it."),
 		jobs.AlreadyFinished: kind(http.StatusConflict, string(jobs.AlreadyFinished), "The job has finished",

@@ -125,6 +125,10 @@ func problemOf(err error) problem {
 		return kind.because(cmp.Or(e.Text, kind.Help)).about(e.Job.MessageID, e.Job.StoreSeq)
 	}
 	switch {
+	case errors.Is(err, jobs.ErrNotJoined) && errors.Is(err, queue.ErrFull):
+		return kindQueueFull.because(notInBatch).after(unavailablePause)
+	case errors.Is(err, jobs.ErrNotJoined):
+		return kindUnavailable.because(notInBatch).after(unavailablePause)
 	case errors.Is(err, errors.ErrUnsupported):
 		return kindUnsupported.because(err.Error())
 	case errors.Is(err, protocol.ErrInvalid):
@@ -148,6 +152,7 @@ const (
 	noMemoryDetail   = "The producer has too little memory to load its queue; " + heap.Remedy + " of the flow."
 	noAnswerDetail   = "The queue is not loaded or did not answer in time; the flow's status says why."
 	repeatWithSameID = "The job may or may not be stored: repeat the request with the same id, which is safe."
+	notInBatch       = "The job is stored, and joins its batch as soon as the queue allows. Repeat the request with the same id, which is safe."
 	repeatLater      = "Nothing was stored: repeat the request after the time in Retry-After."
 )
 

@@ -6,32 +6,43 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// These headers and the extension are no part of the jobs.
+const (
+	// headerReplace makes each job of a request replace an earlier one with its id.
+	headerReplace = "Workpulling-Replace"
+	// headerCompare makes a request store nothing, and only compare its jobs with those that have their ids.
+	headerCompare = "Workpulling-Compare"
+	// headerBatch names the batch that the jobs of a request join.
+	headerBatch = "Workpulling-Batch"
+	// headerResume skips the jobs whose success the batch has on record.
+	headerResume = "Workpulling-Resume"
+	// headerCancellations has the batch's count of cancellations when the submitter began.
+	headerCancellations = "Workpulling-Cancellations"
+	// extensionFile has the name of the file that a job was made of.
+	extensionFile = protocol.HeaderCloudEvent + reservedPrefix + "file"
 )
 
 // sender is the admitted sender of a submission, and what it asks for all of its jobs.
 type sender struct {
-	owner   string
-	replace bool
+	jobs.Request
 	// compareOnly is set if nothing is to be stored.
 	compareOnly bool
-	batch       string
-	resume      bool
-	// anyBatch says that a success in another batch counts for resume too.
-	anyBatch bool
-	// cancellations is nil without the header.
-	cancellations *int64
-	// service is set only for replace, compareOnly and batch.
+	// service has a producer only for replacements, comparisons and batches.
 	service jobs.Service
 }
 
 func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err error) {
-	from.owner = by.Owner()
-	from.replace, err = parseBool("the header "+headerReplace, r.Header.Values(headerReplace))
+	from.Target = i.options.Flow
+	from.service.Caller = by
+	from.Replace, err = parseBool("the header "+headerReplace, r.Header.Values(headerReplace))
 	if err == nil {
 		from.compareOnly, err = parseBool("the header "+headerCompare, r.Header.Values(headerCompare))
 	}
 	names := r.Header.Values(headerBatch)
-	if err != nil || !from.replace && !from.compareOnly && len(names) == 0 {
+	if err != nil || !from.Replace && !from.compareOnly && len(names) == 0 {
 		return from, err
 	}
 	if len(names) > 1 {
@@ -41,11 +52,11 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 	if err != nil || len(names) == 0 {
 		return from, err
 	}
-	from.batch = percentDecode(names[0])
+	from.Name = percentDecode(names[0])
 	if err := from.readResumption(r.Header); err != nil {
 		return from, err
 	}
-	return from, from.service.CheckBatch(r.Context(), from.batch)
+	return from, from.service.CheckBatch(r.Context(), from.Name)
 }
 
 // readResumption reads the headers that relate a submission to the earlier course of its batch.
@@ -53,7 +64,8 @@ func (from *sender) readResumption(header http.Header) error {
 	switch resume := strings.Join(header.Values(headerResume), ","); resume {
 	case "", "false":
 	case "true", "any":
-		from.resume, from.anyBatch = true, resume == "any"
+		from.Resume = true
+		from.AnyBatch = resume == "any"
 	default:
 		return malformed("the header %s must be true, any or false", headerResume)
 	}
@@ -65,6 +77,6 @@ func (from *sender) readResumption(header http.Header) error {
 	if err != nil || count < 0 || len(counts) > 1 {
 		return malformed("the header %s must be one number, the batch's cancellations", headerCancellations)
 	}
-	from.cancellations = &count
+	from.Cancellations = &count
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -253,7 +254,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 	spans := s.intake.startSpans(ctx, s.header, jobs)
 	answers := s.intake.store(ctx, s.from, jobs)
 	for next := 0; ; {
-		for next < len(group) && (retrying.Err() != nil || !isNoCredit(answers[next].err)) {
+		for next < len(group) && (retrying.Err() != nil || !isNoCredit(answers[next].Err)) {
 			s.noteFullKey(answers[next])
 			s.release(group[next])
 			spans.end(next, &answers[next])
@@ -263,22 +264,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 		if next == len(group) {
 			return
 		}
-		s.resubmit(ctx, jobs[next:], answers[next:])
-	}
-}
-
-// resubmit retries the jobs that got no credit.
-func (s *stream) resubmit(ctx context.Context, jobs []decoded, answers []answer) {
-	var waiting []decoded
-	var at []int
-	for n := range answers {
-		if isNoCredit(answers[n].err) {
-			waiting, at = append(waiting, jobs[n]), append(at, n)
-		}
-	}
-	again := s.intake.storeInBatch(ctx, s.from, waiting, func() []answer { return s.intake.submitJobs(ctx, s.from.owner, waiting) })
-	for n, a := range again {
-		answers[at[n]] = a
+		s.intake.storeAgain(ctx, s.from, jobs, answers, func(n int) bool { return isNoCredit(answers[n].Err) })
 	}
 }
 
@@ -291,8 +277,8 @@ func isNoCredit(err error) bool {
 
 // noteFullKey remembers the first line of a key that was refused for lack of room.
 func (s *stream) noteFullKey(a answer) {
-	full, is := errors.AsType[*endpoint.NoCreditError](a.err)
-	if !is || full.Key == "" || s.refusedKeys[full.Key].err != nil {
+	full, is := errors.AsType[*endpoint.NoCreditError](a.Err)
+	if !is || full.Key == "" || s.refusedKeys[full.Key].Err != nil {
 		return
 	}
 	if s.refusedKeys == nil {
@@ -307,10 +293,10 @@ func (s *stream) keepKeyOrder(line *decoded) {
 		return
 	}
 	key := protocol.KeyOf(line.job.Headers)
-	if first := s.refusedKeys[key]; first.id == line.job.MessageID {
+	if first := s.refusedKeys[key]; first.Job.MessageID == line.job.MessageID {
 		delete(s.refusedKeys, key)
 	} else {
-		line.err = first.err
+		line.err = first.Err
 	}
 }
 
@@ -319,7 +305,7 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 	s.intake.setJobHeaders(s.writer)
 	s.writer.Header().Set("Content-Type", typeLines)
 	out := bufio.NewWriterSize(s.writer, lineBuffer)
-	written := make([]answer, 0, windowLines)                           // and not yet flushed
+	written := make([]*endpoint.Receipt, 0, windowLines)                // of lines that are not yet flushed
 	unbounded := func() { _ = s.control.SetWriteDeadline(time.Time{}) } // WriteTimeout would end the stream
 	unbounded()
 	flush := func() {
@@ -328,13 +314,13 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 		if err := errors.Join(out.Flush(), s.control.Flush()); err != nil && !errors.Is(err, http.ErrNotSupported) {
 			stop()
 		}
-		acknowledge(written)
+		endpoint.AcknowledgeAll(slices.Clone(written)) // it keeps the slice
 		written = written[:0]
 	}
 	for line := range s.stored {
 		a := line.answer
-		if s.wait > 0 && a.unfinished() {
-			a.acknowledge() // the submitter may disconnect during the wait
+		if s.wait > 0 && a.Unfinished() {
+			a.Acknowledge() // the submitter may disconnect during the wait
 			flush()
 			waiting, cancel := context.WithDeadline(ctx, line.waitUntil)
 			s.intake.await(waiting, &a)
@@ -348,7 +334,9 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 		if _, err := out.Write(raw); err != nil {
 			stop()
 		}
-		written = append(written, a)
+		if a.Receipt != nil {
+			written = append(written, a.Receipt)
+		}
 		if len(s.stored) == 0 || len(written) == cap(written) {
 			flush()
 		}

@@ -69,7 +69,7 @@ func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind strin
 		return nil, err
 	}
 	defer release()
-	jobs, err := decodeJobs(r.Header, kind, from.owner, body)
+	jobs, err := decodeJobs(r.Header, kind, from.service.Caller.Owner(), body)
 	if err != nil {
 		return nil, err
 	}
@@ -112,115 +112,56 @@ func extendDeadline(w http.ResponseWriter, by time.Duration) {
 }
 
 // answer is what became of one job of a request. It holds no payload once it is acknowledged.
-type answer struct {
-	id      string
-	digest  queue.Digest      // of the job, if it could be decoded
-	receipt *endpoint.Receipt // nil without one, and once it is acknowledged
-	stored  protocol.Stored   // from the receipt, or from resolveRepeat; otherwise zero
-	state   string
-	err     error
-	// contentUnchecked is that of the job's jobs.ReplacementPlan.
-	contentUnchecked bool
-}
+type answer = jobs.Entry
 
-// store submits jobs as their sender asks.
+// store submits jobs as their sender asks, and recognises the repeats among them that were stored in
+// their legacy form.
 func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answer {
 	ctx, cancel := context.WithTimeout(ctx, i.options.StoreTimeout)
 	defer cancel()
+	answers := make([]answer, len(jobs))
+	limit := i.options.MaxPayload()
 	for n := range jobs {
-		if jobs[n].err != nil || jobs[n].idChanged() {
-			i.useLegacyForm(ctx, &jobs[n])
+		d := &jobs[n]
+		if d.err != nil || d.idChanged() {
+			i.useLegacyForm(ctx, d)
 		}
-		jobs[n].takeFileName()
+		d.takeFileName()
+		answers[n] = answer{Job: d.job, File: d.file, Err: d.err}
+		if len(d.job.Payload) > limit && !from.compareOnly {
+			answers[n].Err = i.payloadTooLarge(limit)
+		}
 	}
 	if from.compareOnly {
-		return from.compare(ctx, jobs)
+		from.service.Compare(ctx, answers)
+	} else {
+		from.service.Submit(ctx, from.Request, answers)
+		i.storeAgain(ctx, from, jobs, answers, func(n int) bool {
+			return answers[n].Stored.Verdict == protocol.BodyMismatch && i.useLegacyForm(ctx, &jobs[n])
+		})
 	}
-	from.planReplacements(ctx, jobs)
-	return i.storeInBatch(ctx, from, jobs, func() []answer { return i.storePlanned(ctx, from, jobs) })
+	for n := range answers { // they outlive the memory that is reserved for the payloads
+		answers[n].Job = protocol.Job{MessageID: answers[n].Job.MessageID}
+	}
+	return answers
 }
 
-// storePlanned submits jobs, and recognises the repeats among them that were stored in their legacy form.
-func (i *Intake) storePlanned(ctx context.Context, from sender, jobs []decoded) []answer {
-	answers := i.submitAndResolveRepeats(ctx, from.owner, jobs)
-	var repeats []decoded
+// storeAgain stores the selected jobs once more, and replaces their answers.
+func (i *Intake) storeAgain(ctx context.Context, from sender, jobs []decoded, answers []answer, selected func(n int) bool) {
+	var again []decoded
 	var at []int
 	for n := range answers {
-		if answers[n].stored.Verdict == protocol.BodyMismatch && i.useLegacyForm(ctx, &jobs[n]) {
-			answers[n].acknowledge()
-			repeats, at = append(repeats, jobs[n]), append(at, n)
-		}
-	}
-	for n, a := range i.submitAndResolveRepeats(ctx, from.owner, repeats) {
-		answers[at[n]] = a
-	}
-	if from.replace {
-		i.finishReplacements(ctx, from, jobs, answers)
-	}
-	return answers
-}
-
-// submitAndResolveRepeats submits the decoded jobs, and checks whether refused ones are already
-// stored.
-func (i *Intake) submitAndResolveRepeats(ctx context.Context, owner string, jobs []decoded) []answer {
-	answers := i.submitJobs(ctx, owner, jobs)
-	for n := range answers {
-		if refusedBeforeDeduplication(answers[n].err) && jobs[n].plan.Replaces == nil {
-			i.resolveRepeat(ctx, &answers[n], jobs[n].job)
-		}
-	}
-	return answers
-}
-
-// submitJobs submits what could be decoded.
-func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) []answer {
-	answers := make([]answer, len(jobs))
-	entries := make([]endpoint.Submission, 0, len(jobs))
-	at := make([]int, 0, len(jobs))
-	limit := i.options.MaxPayload()
-	for n, one := range jobs {
-		answers[n] = answer{id: one.job.MessageID, err: one.err}
-		if one.err == nil {
-			answers[n].digest = endpoint.Digest(one.job)
-		}
-		if len(one.job.Payload) > limit {
-			answers[n].err = i.payloadTooLarge(limit)
-		}
-		switch {
-		case answers[n].err != nil:
-		case one.plan.Succeeded != nil:
-			i.applyVerdict(ctx, &answers[n], *one.plan.Succeeded)
-			answers[n].contentUnchecked = one.plan.ContentUnchecked
-		default:
-			entries = append(entries, endpoint.Submission{Job: one.job, Digest: answers[n].digest, Submitter: owner, Replaces: one.plan.Replaces})
+		if selected(n) {
+			answers[n].Acknowledge()
+			again = append(again, jobs[n])
 			at = append(at, n)
 		}
 	}
-	if len(entries) == 0 {
-		return answers
+	if len(again) == 0 {
+		return
 	}
-	for n, got := range i.options.Flow.SubmitBatch(ctx, entries) {
-		a := &answers[at[n]]
-		a.receipt, a.err = got.Receipt, got.Err
-		if a.receipt != nil {
-			i.applyVerdict(ctx, a, a.receipt.Stored)
-		}
-	}
-	return answers
-}
-
-// applyVerdict sets the answer's state from what the queue made of the job.
-func (i *Intake) applyVerdict(ctx context.Context, a *answer, stored protocol.Stored) {
-	a.stored = stored
-	switch a.stored.Verdict {
-	case protocol.AlreadyConfirmed:
-		a.state = queue.StatusConfirmed
-	case protocol.AlreadyDeadLettered:
-		a.state = i.settledState(ctx, a.id)
-	case protocol.BodyMismatch:
-		a.err = kindMismatch.problem()
-	default:
-		a.state = queue.StatusStored
+	for n, a := range i.store(ctx, from, again) {
+		answers[at[n]] = a
 	}
 }
 
@@ -228,33 +169,20 @@ func (i *Intake) applyVerdict(ctx context.Context, a *answer, stored protocol.St
 func acknowledge(answers []answer) {
 	receipts := make([]*endpoint.Receipt, 0, len(answers))
 	for n := range answers {
-		if receipt := answers[n].receipt; receipt != nil {
-			answers[n].receipt = nil
+		if receipt := answers[n].Receipt; receipt != nil {
+			answers[n].Receipt = nil
 			receipts = append(receipts, receipt)
 		}
 	}
 	endpoint.AcknowledgeAll(receipts)
 }
 
-func (a *answer) acknowledge() {
-	if receipt := a.receipt; receipt != nil {
-		a.receipt = nil
-		receipt.Acknowledge()
-	}
-}
-
-// known tells whether there is such a job.
-func (a *answer) known() bool { return a.stored.StoreSeq != 0 }
-
-// unfinished reports whether the job is stored and not settled.
-func (a *answer) unfinished() bool { return a.err == nil && a.state == queue.StatusStored }
-
 // awaitAll waits for all unfinished jobs, with one shared deadline.
 func (i *Intake) awaitAll(ctx context.Context, wait time.Duration, answers []answer) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for n := range answers {
-		if answers[n].unfinished() {
+		if answers[n].Unfinished() {
 			i.await(ctx, &answers[n])
 		}
 	}
@@ -262,24 +190,24 @@ func (i *Intake) awaitAll(ctx context.Context, wait time.Duration, answers []ans
 
 // await waits until a job finishes or ctx ends.
 func (i *Intake) await(ctx context.Context, a *answer) {
-	settled, err := i.options.Flow.Wait(ctx, queue.JobRef{MessageID: a.stored.MessageID, StoreSeq: a.stored.StoreSeq})
+	settled, err := i.options.Flow.Wait(ctx, queue.JobRef{MessageID: a.Stored.MessageID, StoreSeq: a.Stored.StoreSeq})
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
-		a.state = ""
-		a.err = kindUnavailable.because("The queue no longer has the job; it may have gone back to an earlier state. " +
+		a.State = ""
+		a.Err = kindUnavailable.because("The queue no longer has the job; it may have gone back to an earlier state. " +
 			"Repeat the request with the same id.").after(unavailablePause)
 	case err != nil && ctx.Err() == nil:
-		a.err = kindNotConfirmed.because("The producer stopped, or its queue failed, while the request waited. "+
-			"Look the job up at the instance, or repeat the request with the same id, which is safe.").about(a.id, a.stored.StoreSeq)
+		a.Err = kindNotConfirmed.because("The producer stopped, or its queue failed, while the request waited. "+
+			"Look the job up at the instance, or repeat the request with the same id, which is safe.").about(a.Job.MessageID, a.Stored.StoreSeq)
 	case err != nil:
-		a.err = kindNotConfirmed.problem().about(a.id, a.stored.StoreSeq)
+		a.Err = kindNotConfirmed.problem().about(a.Job.MessageID, a.Stored.StoreSeq)
 	case settled.Cancelled:
-		a.state, a.err = queue.StatusCancelled, kindCancelled.problem().about(a.id, a.stored.StoreSeq)
+		a.State, a.Err = queue.StatusCancelled, kindCancelled.problem().about(a.Job.MessageID, a.Stored.StoreSeq)
 	case settled.DeadLettered:
-		a.state = queue.StatusDeadLettered
-		a.err = kindDeadLettered.because("It is kept as a dead letter until a person re-drives or drops it: "+settled.Reason).about(a.id, a.stored.StoreSeq)
+		a.State = queue.StatusDeadLettered
+		a.Err = kindDeadLettered.because("It is kept as a dead letter until a person re-drives or drops it: "+settled.Reason).about(a.Job.MessageID, a.Stored.StoreSeq)
 	default:
-		a.state = queue.StatusConfirmed
+		a.State = queue.StatusConfirmed
 	}
 }
 
@@ -317,10 +245,10 @@ func (i *Intake) write(w http.ResponseWriter, answers []answer, batch bool) {
 }
 
 func (i *Intake) writeOne(w http.ResponseWriter, a *answer) {
-	if a.known() {
-		w.Header().Set("Location", i.location(a.id))
+	if a.Known() {
+		w.Header().Set("Location", i.location(a.Job.MessageID))
 	}
-	if a.err != nil {
+	if a.Err != nil {
 		i.problemOf(a).write(w)
 		return
 	}
@@ -330,9 +258,9 @@ func (i *Intake) writeOne(w http.ResponseWriter, a *answer) {
 
 // problemOf is the problem of an answer that has one. Its instance is the job, where there is one.
 func (i *Intake) problemOf(a *answer) problem {
-	p := problemOf(a.err)
-	if a.known() {
-		p.Instance = i.location(a.id)
+	p := problemOf(a.Err)
+	if a.Known() {
+		p.Instance = i.location(a.Job.MessageID)
 	}
 	return p
 }
@@ -341,7 +269,7 @@ func (i *Intake) problemOf(a *answer) problem {
 func (i *Intake) outcome(a *answer) outcome {
 	out := i.plainOutcome(a)
 	out.Status = i.status(a)
-	if a.err != nil {
+	if a.Err != nil {
 		p := i.problemOf(a)
 		out.Status, out.Problem = p.Status, &p
 	}
@@ -350,13 +278,13 @@ func (i *Intake) outcome(a *answer) outcome {
 
 // plainOutcome is the answer about a single job.
 func (i *Intake) plainOutcome(a *answer) outcome {
-	out := outcome{ID: a.id, State: a.state, ContentUnchecked: a.contentUnchecked}
-	if a.known() {
-		out.Sequence, out.New = a.stored.StoreSeq, a.stored.Verdict == protocol.StoredNew
+	out := outcome{ID: a.Job.MessageID, State: a.State, ContentUnchecked: a.Plan.ContentUnchecked && a.Known()}
+	if a.Known() {
+		out.Sequence, out.New = a.Stored.StoreSeq, a.Stored.Verdict == protocol.StoredNew
 	}
-	if a.state == queue.StatusConfirmed {
+	if a.State == queue.StatusConfirmed {
 		if producer, err := i.producer(); err == nil && producer.KeepsResults() {
-			out.Result = i.location(a.id) + "/result"
+			out.Result = i.location(a.Job.MessageID) + "/result"
 		}
 	}
 	return out
@@ -365,7 +293,7 @@ func (i *Intake) plainOutcome(a *answer) outcome {
 // status is 201 for a new job, 202 where it is not durable, and 200 for a known one.
 func (i *Intake) status(a *answer) int {
 	switch {
-	case !a.known() || a.stored.Verdict != protocol.StoredNew:
+	case !a.Known() || a.Stored.Verdict != protocol.StoredNew:
 		return http.StatusOK
 	case i.options.Volatile:
 		return http.StatusAccepted

@@ -30,9 +30,9 @@ func (i *Intake) startSpans(ctx context.Context, header http.Header, jobs []deco
 func (spans submitSpans) end(n int, a *answer) {
 	switch {
 	case spans == nil:
-	case a.err != nil:
-		spans[n].Refused(protocol.RefusalCode(strings.TrimPrefix(problemOf(a.err).Type, ProblemBase)))
+	case a.Err != nil:
+		spans[n].Refused(protocol.RefusalCode(strings.TrimPrefix(problemOf(a.Err).Type, ProblemBase)))
 	default:
-		spans[n].Stored(a.stored)
+		spans[n].Stored(a.Stored)
 	}
 }

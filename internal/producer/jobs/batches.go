@@ -62,10 +62,14 @@ func (s Service) AddToBatch(ctx context.Context, name string, jobs []batches.Job
 	return batchError(s.Producer.Batches().Add(ctx, s.Caller.Owner(), name, jobs))
 }
 
-// Announce must precede the caller's submissions that name a batch or replace a job. It fails like a
+// announce must precede the caller's submissions that name a batch or replace a job. It fails like a
 // submission.
-func (s Service) Announce(ctx context.Context, submission batches.Submission) (*batches.Intent, error) {
-	submission.Owner = s.Caller.Owner()
+func (s Service) announce(ctx context.Context, submission batches.Submission, entries []*Entry) (*batches.Intent, error) {
+	for _, e := range entries {
+		if e.Err == nil {
+			submission.Jobs = append(submission.Jobs, e.member())
+		}
+	}
 	intent, err := s.Producer.Batches().Announce(ctx, submission)
 	switch {
 	case errors.Is(err, batches.ErrCancelled):

@@ -40,14 +40,15 @@ type DeadLetterFilter struct {
 	Type string
 }
 
-func (f DeadLetterFilter) matches(l queue.DeadLetter) bool {
-	return strings.Contains(l.Reason, f.Reason) && strings.HasPrefix(l.MessageID, f.IDPrefix) &&
-		!l.Since.Before(f.From) && (f.To.IsZero() || l.Since.Before(f.To))
+func (f DeadLetterFilter) matches(l jobjson.DeadLetter) bool {
+	return strings.Contains(l.Reason, f.Reason) && strings.HasPrefix(l.ID, f.IDPrefix) &&
+		!l.Since.Before(f.From) && (f.To.IsZero() || l.Since.Before(f.To)) && cloudevents.Selects(f.Type, l.Type)
 }
 
 // DeadLetters returns at most limit matching dead letters with a sequence above after, in ascending
-// order. next is the after of the following page, or 0 at the end.
-func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (letters []queue.DeadLetter, next int64, err error) {
+// order. next is the after of the following page, or 0 at the end. They have their types if the
+// filter has one.
+func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (letters []jobjson.DeadLetter, next int64, err error) {
 	if limit == 0 {
 		return nil, 0, nil
 	}
@@ -56,20 +57,16 @@ func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after
 		size = min(limit, MaxPage)
 	}
 	for seen := 0; seen < MaxScan; seen += size {
-		page, err := s.Flow.ListDeadLetters(ctx, after, size)
+		page, err := s.readDeadLetters(ctx, after, size)
+		if err == nil && filter.Type != "" {
+			err = s.readTypes(ctx, page)
+		}
 		if err != nil {
 			return nil, 0, err
 		}
-		types := make([]string, len(page))
-		if filter.Type != "" {
-			types, err = s.typesOf(ctx, page)
-			if err != nil {
-				return nil, 0, err
-			}
-		}
-		for i, letter := range page {
-			after = letter.StoreSeq
-			if filter.matches(letter) && cloudevents.Selects(filter.Type, types[i]) {
+		for _, letter := range page {
+			after = letter.Sequence
+			if filter.matches(letter) {
 				letters = append(letters, letter)
 			}
 			if len(letters) == limit {
@@ -83,36 +80,45 @@ func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after
 	return letters, after, nil
 }
 
-func (s Service) typesOf(ctx context.Context, letters []queue.DeadLetter) ([]string, error) {
-	refs := make([]queue.JobRef, len(letters))
-	for i, letter := range letters {
-		refs[i] = letter.JobRef
+func (s Service) readDeadLetters(ctx context.Context, after int64, limit int) ([]jobjson.DeadLetter, error) {
+	stored, err := s.Flow.ListDeadLetters(ctx, after, limit)
+	letters := make([]jobjson.DeadLetter, len(stored))
+	for i, l := range stored {
+		letters[i] = jobjson.DeadLetter{ID: l.MessageID, Sequence: l.StoreSeq, PayloadBytes: l.PayloadBytes, Attempts: l.Attempts, Reason: l.Reason, Since: l.Since}
 	}
-	return s.Flow.JobTypes(ctx, refs)
+	return letters, err
 }
 
-// DescribeDeadLetters adds their types to dead letters, unless the Flow knows no types.
-func (s Service) DescribeDeadLetters(ctx context.Context, letters ...queue.DeadLetter) ([]jobjson.DeadLetter, error) {
-	types, err := s.typesOf(ctx, letters)
-	if errors.Is(err, errors.ErrUnsupported) {
-		types = make([]string, len(letters))
-	} else if err != nil {
-		return nil, err
+// RefOf returns the job of a dead letter.
+func RefOf(l jobjson.DeadLetter) queue.JobRef {
+	return queue.JobRef{MessageID: l.ID, StoreSeq: l.Sequence}
+}
+
+func (s Service) readTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
+	refs := make([]queue.JobRef, len(letters))
+	for i, letter := range letters {
+		refs[i] = RefOf(letter)
 	}
-	described := make([]jobjson.DeadLetter, len(letters))
-	for i, l := range letters {
-		described[i] = jobjson.DeadLetter{
-			ID: l.MessageID, Sequence: l.StoreSeq, PayloadBytes: l.PayloadBytes, Attempts: l.Attempts, Reason: l.Reason, Since: l.Since, Type: types[i],
-		}
+	types, err := s.Flow.JobTypes(ctx, refs)
+	for i := range types {
+		letters[i].Type = types[i]
 	}
-	return described, nil
+	return err
+}
+
+// AddTypes gives dead letters their types, unless the Flow knows no types.
+func (s Service) AddTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
+	if err := s.readTypes(ctx, letters); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
 }
 
 // DeadLetter returns the dead letter with a sequence.
-func (s Service) DeadLetter(ctx context.Context, seq int64) (queue.DeadLetter, error) {
-	letters, err := s.Flow.ListDeadLetters(ctx, seq-1, 1)
-	if err != nil || len(letters) == 0 || letters[0].StoreSeq != seq {
-		return queue.DeadLetter{}, cmp.Or(err, endpoint.ErrNotFound)
+func (s Service) DeadLetter(ctx context.Context, seq int64) (jobjson.DeadLetter, error) {
+	letters, err := s.readDeadLetters(ctx, seq-1, 1)
+	if err != nil || len(letters) == 0 || letters[0].Sequence != seq {
+		return jobjson.DeadLetter{}, cmp.Or(err, endpoint.ErrNotFound)
 	}
 	return letters[0], nil
 }
@@ -120,10 +126,7 @@ func (s Service) DeadLetter(ctx context.Context, seq int64) (queue.DeadLetter, e
 // DeadLetterByID returns the dead letter with an id. A job in another state counts as unknown,
 // because the caller may lack the right to look it up.
 func (s Service) DeadLetterByID(ctx context.Context, id string) (queue.JobRef, error) {
-	if err := protocol.CheckID("message id", id); err != nil {
-		return queue.JobRef{}, err
-	}
-	job, err := s.storedState(ctx, id)
+	job, err := s.readRow(ctx, parts{}, id)
 	if err == nil && job.Status != queue.StatusDeadLettered {
 		err = endpoint.ErrNotFound
 	}
@@ -131,17 +134,17 @@ func (s Service) DeadLetterByID(ctx context.Context, id string) (queue.JobRef, e
 }
 
 // DeadLetterPayload returns a dead letter as it was submitted, and logs who read it.
-func (s Service) DeadLetterPayload(ctx context.Context, letter queue.DeadLetter) (protocol.Job, error) {
-	job, err := s.Flow.ReadJob(ctx, letter.StoreSeq)
+func (s Service) DeadLetterPayload(ctx context.Context, letter jobjson.DeadLetter) (protocol.Job, error) {
+	job, err := s.Flow.ReadJob(ctx, letter.Sequence)
 	switch {
 	case errors.As(err, new(*queue.DamagedError)):
-		return protocol.Job{}, &Error{Damaged, DamagedAdvice, letter.JobRef}
+		return protocol.Job{}, &Error{Damaged, DamagedAdvice, RefOf(letter)}
 	case err != nil:
 		return protocol.Job{}, err
-	case job.MessageID != letter.MessageID: // the queue was restored between the two reads
+	case job.MessageID != letter.ID: // the queue was restored between the two reads
 		return protocol.Job{}, endpoint.ErrNotFound
 	}
-	s.Log.Info("A person read the payload of a dead letter", "by", s.Caller.Subject, "messageID", letter.MessageID, "sequence", letter.StoreSeq)
+	s.Log.Info("A person read the payload of a dead letter", "by", s.Caller.Subject, "messageID", letter.ID, "sequence", letter.Sequence)
 	return job, nil
 }
 
@@ -175,7 +178,7 @@ func (s Service) Decide(ctx context.Context, d Decision, ref queue.JobRef, reaso
 
 // DecideMany applies a decision to dead letters, several at a time. It starts no more after timeout or
 // a failure, and Next then says where to continue. The counts are valid even with an error.
-func (s Service) DecideMany(ctx context.Context, d Decision, letters []queue.DeadLetter, reason string, timeout time.Duration) (jobjson.BulkDecision, error) {
+func (s Service) DecideMany(ctx context.Context, d Decision, letters []jobjson.DeadLetter, reason string, timeout time.Duration) (jobjson.BulkDecision, error) {
 	starting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	group, starting := errgroup.WithContext(starting)
@@ -184,11 +187,11 @@ func (s Service) DecideMany(ctx context.Context, d Decision, letters []queue.Dea
 	var next int64
 	for i, letter := range letters {
 		if i > 0 && starting.Err() != nil {
-			next = letters[i-1].StoreSeq
+			next = letters[i-1].Sequence
 			break
 		}
 		group.Go(func() error {
-			switch err := d.write(s.Flow, ctx, letter.JobRef, s.Caller.audit(reason)); {
+			switch err := d.write(s.Flow, ctx, RefOf(letter), s.Caller.audit(reason)); {
 			case err == nil:
 				done.Add(1)
 			case errors.Is(err, endpoint.ErrNotFound):

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
-	"github.com/workpulling/workpulling/internal/base/backoff"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -17,6 +17,9 @@ import (
 
 // CanReplace is the name of the capability to replace jobs.
 const CanReplace = "replace"
+
+// concurrentPlans is how many jobs of one request are looked up at a time.
+const concurrentPlans = 8
 
 // ReplacementPlan says how to submit a job that may replace another. The zero value is an ordinary
 // submission.
@@ -28,15 +31,17 @@ type ReplacementPlan struct {
 	// ContentUnchecked is set with Succeeded if the job's digest is gone, so that any content is a repeat.
 	ContentUnchecked bool
 
+	// made is false for a job that was refused before it had a plan.
+	made bool
 	// found is the sequence of the job that had the id, or 0.
 	found int64
 }
 
-// Outdated reports whether an answer means that the id's job has changed since the plan was made, or
+// outdated reports whether an answer means that the id's job has changed since the plan was made, or
 // is changing. The submission then needs a new plan, so that the last of several replacements wins.
-func (p ReplacementPlan) Outdated(stored protocol.Stored, err error) bool {
+func (p ReplacementPlan) outdated(stored protocol.Stored, err error) bool {
 	switch {
-	case p.Succeeded != nil || stored.Verdict == protocol.StoredNew:
+	case !p.made || p.Succeeded != nil || stored.Verdict == protocol.StoredNew:
 		return false
 	case stored.StoreSeq == 0:
 		return p.Replaces != nil && errors.Is(err, endpoint.ErrUnavailable)
@@ -44,44 +49,54 @@ func (p ReplacementPlan) Outdated(stored protocol.Stored, err error) bool {
 	return stored.StoreSeq != p.found || stored.Verdict == protocol.AlreadyDeadLettered
 }
 
-// NotReplaced explains a protocol.BodyMismatch of the planned submission. It also returns the state
+// notReplaced explains a protocol.BodyMismatch of the planned submission. It also returns the state
 // of the job that stays.
-func (p ReplacementPlan) NotReplaced() (reason, state string) {
+func (p ReplacementPlan) notReplaced() (reason, state string) {
 	if p.Succeeded != nil {
 		return "the job of this id has succeeded with other content or options, so it was not replaced; use a new id", queue.StatusConfirmed
 	}
 	return "a worker holds the job of this id, so it was not replaced; cancel it first, or use a new id", queue.StatusStored
 }
 
-// PlanBackoff paces the new plans of one submission.
-func PlanBackoff() *backoff.Exponential {
-	return &backoff.Exponential{Initial: 2 * time.Millisecond, Max: 256 * time.Millisecond}
+// plan gives each entry its plan, or the reason why it may not replace another.
+func (s Service) plan(ctx context.Context, entries []*Entry) {
+	concurrently(len(entries), func(n int) {
+		if e := entries[n]; e.Err == nil {
+			e.Plan, e.Err = s.PlanReplacement(ctx, e.Job)
+			e.Plan.made = e.Err == nil
+		}
+	})
+}
+
+func concurrently(count int, do func(n int)) {
+	var group errgroup.Group
+	group.SetLimit(concurrentPlans)
+	for n := range count {
+		group.Go(func() error {
+			do(n)
+			return nil
+		})
+	}
+	_ = group.Wait() // each job has its own error
 }
 
 // PlanReplacement finds the job that a submission would replace, and checks that the caller may do
 // that. The caller must have been admitted to submit.
 func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (ReplacementPlan, error) {
-	state, err := s.Producer.Lookup(ctx, job.MessageID)
+	old, err := s.record(ctx, parts{content: true, details: true}, job.MessageID)
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
-		return s.planForForgottenID(ctx, job)
+		return ReplacementPlan{}, nil
 	case err != nil:
 		return ReplacementPlan{}, err
-	}
-	repeats := endpoint.Repeats(job, state.Digest)
-	if state.Status == queue.StatusConfirmed {
-		return succeeded(job.MessageID, state.StoreSeq, repeats), nil
-	}
-	old, err := s.Producer.Inspect(ctx, job.MessageID)
-	switch {
-	case errors.Is(err, endpoint.ErrNotFound), err == nil && old.Status == queue.StatusConfirmed:
-		return s.PlanReplacement(ctx, job) // it has ended between the two reads
-	case err != nil:
-		return ReplacementPlan{}, err
-	case repeats && old.StoreSeq == state.StoreSeq && changesNothing(job, old.JobInfo):
+	case old.Status == queue.StatusConfirmed:
+		return keepSuccess(job, old), nil
+	case old.forgotten:
+		return ReplacementPlan{}, nil
+	case changesNothing(job, old.JobInfo) && endpoint.Repeats(job, old.digest):
 		return ReplacementPlan{found: old.StoreSeq}, nil
 	}
-	if err := s.mayReplace(old.JobDetails); err != nil {
+	if err := s.mayReplace(old); err != nil {
 		return ReplacementPlan{}, err
 	}
 	if old.CancelRequested {
@@ -97,25 +112,38 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (Replace
 	return ReplacementPlan{Replaces: r, found: old.StoreSeq}, nil
 }
 
-// Compare finds the job that a submission would replace, and changes nothing. The sequence is 0 if
-// neither the queue nor a batch knows the id. There is a verdict only if that job has succeeded.
-func (s Service) Compare(ctx context.Context, job protocol.Job) (protocol.Stored, error) {
-	state, err := s.Producer.Lookup(ctx, job.MessageID)
-	switch {
-	case err == nil && state.Status == queue.StatusConfirmed:
-		return *succeeded(job.MessageID, state.StoreSeq, endpoint.Repeats(job, state.Digest)).Succeeded, nil
-	case !errors.Is(err, endpoint.ErrNotFound):
-		return protocol.Stored{MessageID: job.MessageID, StoreSeq: state.StoreSeq}, err
+// Compare stores nothing, and answers each entry with the sequence of the job that has its id, if there
+// is one. It refuses the entry if that job has succeeded with other content, or is of another file.
+func (s Service) Compare(ctx context.Context, entries []Entry) {
+	concurrently(len(entries), func(n int) {
+		if e := &entries[n]; e.Err == nil {
+			e.Err = s.compare(ctx, e)
+		}
+	})
+}
+
+func (s Service) compare(ctx context.Context, e *Entry) error {
+	old, err := s.record(ctx, parts{content: true}, e.Job.MessageID)
+	if errors.Is(err, endpoint.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
 	}
-	plan, err := s.planForForgottenID(ctx, job)
-	switch {
-	case err != nil:
-		return protocol.Stored{}, err
-	case plan.Succeeded != nil:
-		return *plan.Succeeded, nil
+	e.Stored = protocol.Stored{MessageID: old.MessageID, StoreSeq: old.StoreSeq}
+	if old.Status == queue.StatusConfirmed {
+		e.State = old.Status
+		e.Stored = *keepSuccess(e.Job, old).Succeeded
+		if e.Stored.Verdict == protocol.BodyMismatch {
+			return &Error{Problem: Mismatch, Text: "the job of this id has succeeded with other content or options"}
+		}
+	} else if e.File != "" {
+		other, err := s.Producer.Batches().IsOtherFile(ctx, old.MessageID, e.File)
+		if other {
+			return &Error{Problem: Mismatch, Text: "the job of this id was made of a file with another name"}
+		}
+		return err
 	}
-	member, err := s.Producer.Batches().Member(ctx, job.MessageID)
-	return protocol.Stored{MessageID: job.MessageID, StoreSeq: member.Sequence}, batchError(err)
+	return nil
 }
 
 // checkKey refuses a replacement that omits a strict key. That is likely a mistake, and would let the
@@ -132,33 +160,23 @@ func (s Service) checkKey(ctx context.Context, job protocol.Job, old queue.JobIn
 		"or cancel or drop the earlier job first", protocol.ErrInvalid, old.Schedule.Key)
 }
 
-// planForForgottenID protects a success whose result or batch has outlived the deduplication window.
-// By then only the batch remembers the job's content.
-func (s Service) planForForgottenID(ctx context.Context, job protocol.Job) (ReplacementPlan, error) {
-	member, err := s.Producer.Batches().Member(ctx, job.MessageID)
-	if err != nil {
-		return ReplacementPlan{}, batchError(err)
+// keepSuccess answers a job whose id has succeeded. Beyond the deduplication window, only a batch
+// remembers the content.
+func keepSuccess(job protocol.Job, old Record) ReplacementPlan {
+	if !old.forgotten {
+		return ReplacementPlan{Succeeded: succeeded(old.MessageID, old.StoreSeq, endpoint.Repeats(job, old.digest))}
 	}
-	switch result, err := s.Producer.Result(ctx, job.MessageID); {
-	case err == nil && result.StoreSeq != member.Sequence:
-		member = batches.Member{Sequence: result.StoreSeq}
-	case err == nil:
-	case !errors.Is(err, endpoint.ErrNotFound) && !errors.Is(err, endpoint.ErrResultsOff):
-		return ReplacementPlan{}, err
-	case member.State != queue.StatusConfirmed:
-		return ReplacementPlan{}, nil
-	}
-	plan := succeeded(job.MessageID, member.Sequence, member.Digest == 0 || member.Digest == batches.ShortDigest(endpoint.Digest(job)))
-	plan.ContentUnchecked = member.Digest == 0
-	return plan, nil
+	unchecked := old.member.Digest == 0
+	repeats := unchecked || old.member.Digest == batches.ShortDigest(endpoint.Digest(job))
+	return ReplacementPlan{Succeeded: succeeded(old.MessageID, old.StoreSeq, repeats), ContentUnchecked: unchecked}
 }
 
-func succeeded(id string, seq int64, repeats bool) ReplacementPlan {
+func succeeded(id string, seq int64, repeats bool) *protocol.Stored {
 	answer := &protocol.Stored{MessageID: id, StoreSeq: seq, Verdict: protocol.BodyMismatch}
 	if repeats {
 		answer.Verdict = protocol.AlreadyConfirmed
 	}
-	return ReplacementPlan{Succeeded: answer}
+	return answer
 }
 
 // changesNothing reports whether a job with the same digest would only start its attempts again. No
@@ -174,7 +192,7 @@ func changesNothing(job protocol.Job, old queue.JobInfo) bool {
 }
 
 // mayReplace lets the owner replace a job, and anyone else who could remove it.
-func (s Service) mayReplace(old queue.JobDetails) error {
+func (s Service) mayReplace(old Record) error {
 	if s.Caller.owns(old.Submitter) {
 		return nil
 	}
@@ -191,53 +209,16 @@ func (s Service) mayReplace(old queue.JobDetails) error {
 	return err
 }
 
-// Replace submits one job in the place of an earlier one with its id, and returns when that is durable.
+// Replace submits one job in the place of an earlier one with its id, and acknowledges it.
 func (s Service) Replace(ctx context.Context, job protocol.Job) (protocol.Stored, error) {
-	if err := job.Validate(0); err != nil {
-		return protocol.Stored{}, err
+	entries := []Entry{{Job: job, Err: job.Validate(0)}}
+	s.Submit(ctx, Request{Submission: batches.Submission{Replace: true}, Target: s.Producer, MustAcknowledge: true}, entries)
+	e := &entries[0]
+	e.Acknowledge()
+	if errors.Is(e.Err, ErrNotJoined) { // the caller has named no batch, and the tracker tries again by itself
+		return e.Stored, nil
 	}
-	pause := PlanBackoff()
-	for {
-		plan, err := s.PlanReplacement(ctx, job)
-		if err != nil {
-			return protocol.Stored{}, err
-		}
-		switch stored, err := s.submit(ctx, job, plan); {
-		case plan.Outdated(stored, err):
-		case stored.Verdict == protocol.BodyMismatch:
-			reason, _ := plan.NotReplaced()
-			return protocol.Stored{}, &Error{Problem: Mismatch, Text: reason}
-		default:
-			return stored, refusalOf(err)
-		}
-		if !pause.Wait(ctx) {
-			return protocol.Stored{}, context.Cause(ctx)
-		}
-	}
-}
-
-func (s Service) submit(ctx context.Context, job protocol.Job, plan ReplacementPlan) (protocol.Stored, error) {
-	if plan.Succeeded != nil {
-		return *plan.Succeeded, nil
-	}
-	submission := endpoint.Submission{Job: job, Digest: endpoint.Digest(job), Submitter: s.Caller.Owner(), Replaces: plan.Replaces}
-	member := batches.Job{MessageID: job.MessageID, Digest: batches.ShortDigest(submission.Digest)}
-	intent, err := s.Announce(ctx, batches.Submission{Replace: true, Jobs: []batches.Job{member}})
-	if err != nil {
-		return protocol.Stored{}, err
-	}
-	answer := s.Producer.SubmitBatch(ctx, []endpoint.Submission{submission})[0]
-	var members []batches.Job
-	if answer.Err == nil && answer.Receipt.Verdict == protocol.StoredNew {
-		member.StoreSeq, member.New = answer.Receipt.StoreSeq, true
-		members = append(members, member)
-	}
-	_ = intent.Finish(ctx, members, errors.Is(answer.Err, endpoint.ErrUnavailable)) // the tracker tries again by itself
-	if answer.Err != nil {
-		return protocol.Stored{}, answer.Err
-	}
-	answer.Receipt.Acknowledge()
-	return answer.Receipt.Stored, nil
+	return e.Stored, refusalOf(e.Err)
 }
 
 // refusalOf turns the refusals of a submission into errors that a gRPC status can carry.

@@ -190,9 +190,9 @@ func (s *Server) ListDeadLetters(ctx context.Context, r *pb.ListDeadLettersReque
 	if err != nil {
 		return nil, err
 	}
-	described, err := service.DescribeDeadLetters(ctx, letters...)
+	err = service.AddTypes(ctx, letters)
 	response := &pb.ListDeadLettersResponse{Next: next}
-	for _, l := range described {
+	for _, l := range letters {
 		response.DeadLetters = append(response.DeadLetters, &pb.DeadLetter{
 			MessageId: l.ID, Sequence: l.Sequence, PayloadBytes: int64(l.PayloadBytes),
 			Attempts: int32(l.Attempts), Reason: l.Reason, Since: timestamp(l.Since), Type: l.Type,

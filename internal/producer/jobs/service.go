@@ -108,7 +108,7 @@ func (s Service) Result(ctx context.Context, wait time.Duration, ids ...string) 
 	if err != nil {
 		return nil, err
 	}
-	if warning := s.Warning(ctx, job.JobDetails); warning != "" {
+	if warning := s.Warning(ctx, job.JobDetails.JobDetails); warning != "" {
 		return nil, &WarningError{noResult(job.JobInfo), warning}
 	}
 	if job.result == nil {
@@ -189,22 +189,16 @@ func (s Service) logDecision(message, reason string, values ...any) {
 	s.Log.WithValues("by", s.Caller.Subject, "reason", protocol.ClipReason(reason)).Info(message, values...)
 }
 
-// found is a job with its stored result, if it has one.
-type found struct {
-	queue.JobDetails
-	result *queue.StoredResult
-}
-
 // find returns the first job among ids that the caller submitted or may reach with verb. A caller
 // without the verb learns no more about other jobs than a look-up would tell it.
-func (s Service) find(ctx context.Context, verb string, ids []string) (found, error) {
-	var foreign []found
+func (s Service) find(ctx context.Context, verb string, ids []string) (Record, error) {
+	var foreign []Record
 	for _, id := range ids {
-		job, err := s.read(ctx, id)
+		job, err := s.record(ctx, parts{details: true, result: true}, id)
 		switch {
 		case errors.Is(err, endpoint.ErrNotFound):
 		case err != nil:
-			return found{}, err
+			return Record{}, err
 		case s.Caller.owns(job.Submitter) || s.Caller.check(verb) == nil:
 			return job, nil
 		default:
@@ -213,15 +207,15 @@ func (s Service) find(ctx context.Context, verb string, ids []string) (found, er
 	}
 	err := s.Caller.check(verb)
 	if err == nil {
-		return found{}, endpoint.ErrNotFound
+		return Record{}, endpoint.ErrNotFound
 	}
 	refusal := *transport.AsRefusal(err)
 	if refusal.Label != transport.LabelForbidden {
-		return found{}, err
+		return Record{}, err
 	}
 	if s.Caller.check(transport.VerbGet) == nil {
 		if len(foreign) == 0 {
-			return found{}, endpoint.ErrNotFound
+			return Record{}, endpoint.ErrNotFound
 		}
 		// The queue has forgotten who submitted such a job, and nothing is left of it but its state.
 		if job := foreign[0]; job.result == nil && (job.Status == queue.StatusConfirmed || job.Status == queue.StatusDropped) {
@@ -229,26 +223,5 @@ func (s Service) find(ctx context.Context, verb string, ids []string) (found, er
 		}
 	}
 	refusal.Reason = "the caller has no job of its own with this id, and " + refusal.Reason
-	return found{}, &refusal
-}
-
-// read returns the job with an id. A result outlives the id, and keeps the job's submitter.
-func (s Service) read(ctx context.Context, id string) (found, error) {
-	if err := protocol.CheckID("message id", id); err != nil {
-		return found{}, err
-	}
-	details, err := s.Producer.Inspect(ctx, id)
-	job := found{JobDetails: details.JobDetails}
-	if !errors.Is(err, endpoint.ErrNotFound) && (err != nil || job.Status != queue.StatusConfirmed) {
-		return job, err
-	}
-	switch result, resultErr := s.Producer.Result(ctx, id); {
-	case errors.Is(resultErr, endpoint.ErrNotFound), errors.Is(resultErr, endpoint.ErrResultsOff):
-		return job, err
-	case resultErr != nil:
-		return job, resultErr
-	default:
-		job.JobRef, job.Status, job.Submitter, job.result = result.JobRef, queue.StatusConfirmed, result.Submitter, &result
-		return job, nil
-	}
+	return Record{}, &refusal
 }
