@@ -101,7 +101,7 @@ func (br *breakers) judge(now Now, b *binding, j *job, outcome protocol.Outcome)
 	case outcome == protocol.Confirmed:
 		br.recordSuccess(w.Revision(), j)
 		resumed := br.policy.Succeeded(now, w, j.try())
-		br.jobs.resume(br.jobs.spared)
+		br.jobs.paused.resumeSpared()
 		if resumed && !j.Ranked() && br.jobs.backlog.HasUntried() {
 			br.policy.Follow(w.Revision(), j.Seq)
 		}

@@ -191,7 +191,7 @@ func (s *settler) runNow(now Now, ev RunNowRequested) {
 	}
 	j := s.jobs.find(ev.Ref)
 	if j != nil && j.Queued() {
-		s.jobs.request(ev.Ref)
+		s.jobs.paused.request(ev.Ref)
 	}
 	if j != nil && j.history != nil {
 		j.history.EndWait(now)

@@ -58,7 +58,7 @@ func (d *dispatcher) dispatch(now Now) {
 			continue
 		}
 		if r := b.health().Revision(); d.withholdsKeyTrial(now, r, j) {
-			d.withhold(now, r, j)
+			d.jobs.paused.withhold(now, d.breakers.policy, r, j)
 			continue
 		}
 		d.give(now, b, j, failures.NoTrial)
@@ -113,7 +113,7 @@ func (d *dispatcher) turnLength() int {
 // give takes a job from the backlog, assigns it to a binding, and sends it.
 func (d *dispatcher) give(now Now, b *binding, j *job, kind failures.Trial) {
 	d.jobs.backlog.Take(j)
-	d.jobs.removeFromPaused(j)
+	d.jobs.paused.remove(j)
 	j.task = j.taskOfBody()
 	j.redelivered = j.dispatched || j.Reloaded
 	if j.dispatched || j.Attempts+j.Uncounted > 0 {

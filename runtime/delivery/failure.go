@@ -100,7 +100,7 @@ func (s *settler) retriesEnd(j *job) Now {
 		return 0
 	}
 	nextTry := s.now
-	if s.jobs.spared[j] {
+	if s.jobs.paused.isSpared(j) {
 		nextTry = max(nextTry, h.notBefore)
 	} else if j.Delayed() {
 		nextTry = max(nextTry, j.Due())

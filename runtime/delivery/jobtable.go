@@ -27,7 +27,7 @@ type jobTable struct {
 	sweepTimer   *timer
 
 	optionsSeen
-	pausedJobs
+	paused pausedJobs
 }
 
 // optionsSeen says which options the flow's jobs have had.
@@ -46,7 +46,8 @@ const (
 )
 
 func newJobTable(e *env) *jobTable {
-	t := &jobTable{env: e, releaseTimer: newDeadline(), pausedJobs: pausedJobs{spared: jobSet{}, withheld: jobSet{}}}
+	t := &jobTable{env: e, releaseTimer: newDeadline()}
+	t.paused = newPausedJobs(t)
 	t.sweepTimer = newTimer(func(Now) { t.sweep() })
 	t.reset(0)
 	return t
@@ -136,14 +137,14 @@ func (t *jobTable) forget(j *job) {
 	t.backlog.Vacate(j)
 	delete(t.byID, j.Body.MessageID)
 	j.place = nowhere
-	t.removeFromPaused(j)
+	t.paused.remove(j)
 	t.backedOff -= oneIf(j.backedOff)
 }
 
 // withdraw takes a job that find returned out of the backlog.
 func (t *jobTable) withdraw(j *job) {
 	t.backlog.Remove(j)
-	t.removeFromPaused(j)
+	t.paused.remove(j)
 	t.byID[j.Body.MessageID] = j // a packed job was not there yet
 }
 

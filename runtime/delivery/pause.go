@@ -25,8 +25,9 @@ const (
 	maxRequested = 2000
 )
 
-// pausedJobs is the part of a jobTable that this file uses.
+// pausedJobs owns the spared, withheld and requested jobs of a jobTable. Only its methods use its fields.
 type pausedJobs struct {
+	jobs *jobTable
 	// spared jobs are in a back-off that any success ends, apart from what their task has declared.
 	spared jobSet
 	// withheld jobs have one attempt. They are delayed in an outage, so that trials reach other jobs.
@@ -39,8 +40,16 @@ type jobSet map[*job]bool
 
 func bySequence(a, b *job) int { return cmp.Compare(a.Seq, b.Seq) }
 
-// removeFromPaused takes a job that starts or ends out of the sets.
-func (p *pausedJobs) removeFromPaused(j *job) {
+func newPausedJobs(jobs *jobTable) pausedJobs {
+	return pausedJobs{jobs: jobs, spared: jobSet{}, withheld: jobSet{}}
+}
+
+func (p *pausedJobs) isSpared(j *job) bool { return p.spared[j] }
+func (p *pausedJobs) hasWithheld() bool    { return len(p.withheld) > 0 }
+func (p *pausedJobs) resumeSpared()        { p.resume(p.spared) }
+
+// remove takes a job that starts or ends out of the sets.
+func (p *pausedJobs) remove(j *job) {
 	delete(p.spared, j)
 	delete(p.withheld, j)
 }
@@ -52,25 +61,67 @@ func (p *pausedJobs) request(ref queue.JobRef) {
 }
 
 // resume makes the jobs of a set due.
-func (t *jobTable) resume(jobs jobSet) {
+func (p *pausedJobs) resume(jobs jobSet) {
 	if len(jobs) == 0 {
 		return
 	}
 	for _, j := range slices.SortedFunc(maps.Keys(jobs), bySequence) {
-		t.resumeJob(j)
+		p.resumeJob(j)
 	}
 }
 
-func (t *jobTable) resumeJob(j *job) {
-	t.removeFromPaused(j)
-	if !t.live(j) || j.cancel != notCancelled {
+func (p *pausedJobs) resumeJob(j *job) {
+	p.remove(j)
+	if !p.jobs.live(j) || j.cancel != notCancelled {
 		return
 	}
-	due := t.now
+	due := p.jobs.now
 	if j.history != nil {
 		due = max(due, j.history.notBefore)
 	}
-	t.moveDelayed(j, due)
+	p.jobs.moveDelayed(j, due)
+}
+
+func (p *pausedJobs) spare(j *job, due Now) {
+	p.jobs.backOff(j, due)
+	p.spared[j] = true
+}
+
+// withhold delays a job that must not be r's next trial.
+func (p *pausedJobs) withhold(now Now, policy *failures.Policy, r *failures.Revision, j *job) {
+	if len(p.withheld) >= withholdAtOnce {
+		policy.SkipTrial(now, r, j.Key)
+	}
+	p.jobs.setAside(j, now+withholdFor)
+	p.withheld[j] = true
+}
+
+// releaseWithheld makes all withheld jobs due after an outage. Until then it requests the newest one
+// whenever such a job may start.
+func (p *pausedJobs) releaseWithheld(now Now, policy *failures.Policy) {
+	if len(p.withheld) == 0 {
+		return
+	}
+	if !policy.AllRevisionsSpare(now) {
+		p.resume(p.withheld)
+		return
+	}
+	if len(p.requested) == 0 && policy.OneAttemptTrialDue(now) {
+		policy.CountOneAttemptTrial(now)
+		j := slices.MaxFunc(slices.Collect(maps.Keys(p.withheld)), bySequence)
+		p.resumeJob(j)
+		p.request(j.Ref())
+	}
+}
+
+// offerRequested passes the requested jobs to start in their order, until one has to wait.
+func (p *pausedJobs) offerRequested(start func(queue.JobRef) (waits bool)) {
+	for len(p.requested) > 0 {
+		if waits := start(p.requested[0]); waits {
+			return
+		}
+		p.requested = p.requested[1:]
+	}
 }
 
 // retrySpared stores the job as due after the least wait. A restarted producer then sees many jobs
@@ -82,17 +133,7 @@ func (s *settler) retrySpared(now Now, j *job, wait protocol.Backoff, least time
 	}
 	j.history.notBefore = now + least
 	s.storeNotBefore(j, now+least)
-	s.jobs.backOff(j, now+max(least, backoff(s.random, wait.Initial, longest, j.history.Count())))
-	s.jobs.spared[j] = true
-}
-
-// withhold delays a job that must not be r's next trial.
-func (d *dispatcher) withhold(now Now, r *failures.Revision, j *job) {
-	if len(d.jobs.withheld) >= withholdAtOnce {
-		d.breakers.policy.SkipTrial(now, r, j.Key)
-	}
-	d.jobs.setAside(j, now+withholdFor)
-	d.jobs.withheld[j] = true
+	s.jobs.paused.spare(j, now+max(least, backoff(s.random, wait.Initial, longest, j.history.Count())))
 }
 
 // withholdsKeyTrial reports whether j would be the trial of a failing key in an outage, and must not.
@@ -101,36 +142,18 @@ func (d *dispatcher) withholdsKeyTrial(now Now, r *failures.Revision, j *job) bo
 	return j.Key != 0 && d.jobs.backlog.Failing(j.Key) && policy.Withholds(now, r, j.taskOfBody()) && policy.AllRevisionsSpare(now)
 }
 
-// releaseWithheld makes all withheld jobs due after an outage. Until then it requests the newest one
-// whenever such a job may start.
-func (d *dispatcher) releaseWithheld(now Now) {
-	if len(d.jobs.withheld) == 0 {
-		return
-	}
-	policy := d.breakers.policy
-	if !policy.AllRevisionsSpare(now) {
-		d.jobs.resume(d.jobs.withheld)
-		return
-	}
-	if len(d.jobs.requested) == 0 && policy.OneAttemptTrialDue(now) {
-		policy.CountOneAttemptTrial(now)
-		j := slices.MaxFunc(slices.Collect(maps.Keys(d.jobs.withheld)), bySequence)
-		d.jobs.resumeJob(j)
-		d.jobs.request(j.Ref())
-	}
-}
-
 // dispatchRequested starts the requested jobs that a pause or the failures of their key would hold back.
 func (d *dispatcher) dispatchRequested(now Now) {
-	for len(d.jobs.requested) > 0 && d.enabled && len(d.barrier.awaited) == 0 {
-		j := d.jobs.find(d.jobs.requested[0])
-		if j != nil && d.slowed(j) && d.jobs.backlog.MayPass(j) {
-			if waits := d.startRequested(now, j); waits {
-				return
-			}
+	d.jobs.paused.offerRequested(func(ref queue.JobRef) (waits bool) {
+		if !d.enabled || len(d.barrier.awaited) > 0 {
+			return true
 		}
-		d.jobs.requested = d.jobs.requested[1:]
-	}
+		j := d.jobs.find(ref)
+		if j == nil || !d.slowed(j) || !d.jobs.backlog.MayPass(j) {
+			return false
+		}
+		return d.startRequested(now, j)
+	})
 }
 
 func (d *dispatcher) slowed(j *job) bool {

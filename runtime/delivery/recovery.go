@@ -154,7 +154,7 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	r.jobs.track(j)
 	r.jobs.requeue(j)
 	if r.settler.breakers.policy.AllRevisionsSpare(now) { // otherwise many jobs of a failing key could pass the others
-		r.jobs.request(j.Ref())
+		r.jobs.paused.request(j.Ref())
 	}
 	r.jobs.backlog.RemoveDeadLetter(j.Seq)
 	r.finishUnseen(now, j)

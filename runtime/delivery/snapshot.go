@@ -156,7 +156,7 @@ func (c *Controller) wantedSlots() int {
 	for _, o := range c.dispatcher.oversize {
 		wanted += oneIf(o.job.Delayed() && o.job.Due() > horizon)
 	}
-	wanted = max(wanted, oneIf(len(c.jobs.withheld) > 0)) // for their trials
+	wanted = max(wanted, oneIf(c.jobs.paused.hasWithheld())) // for their trials
 	return min(max(wanted, c.dispatcher.slotsForSuspect()), c.dispatcher.slotLimit())
 }
 
