@@ -133,7 +133,8 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 func desired(pool *v1alpha1.WorkerPool, part autoscale.Part) int64 {
 	replicas, slots := int64(pool.DesiredReplicas()), int64(pool.WorkerSlots())
 	jobs := part.Runnable + part.Held + part.Claimed
-	workers := min(ceil(jobs, slots), max(ceil(jobs-part.Failing, slots), replicas, 1))
+	limit := sizing.OutageLimit(int(ceil(jobs-part.Failing, slots)), int(replicas))
+	workers := min(ceil(jobs, slots), int64(limit))
 	if rollingOut(pool) {
 		kept := sizing.KeptForRollout(int(replicas), int(part.Runnable+part.Held+part.Finishing), int(slots))
 		workers = max(workers, int64(kept))

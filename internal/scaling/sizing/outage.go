@@ -3,8 +3,12 @@ package sizing
 // OutageExplanation explains Decision.Outage.
 const OutageExplanation = "a flow's jobs fail or are delayed and none succeeds, so the pool adds no workers for them"
 
-// limitInOutage lets only the flows that work add workers. The others keep theirs, and get a first one.
-// Their jobs still count for the rules, so that their ages are known when the outage ends.
+// OutageLimit returns the most workers that a pool may have in an outage. Only the flows that work add
+// workers, and working is how many they need. The others keep theirs, and get a first one.
+func OutageLimit(working, replicas int) int { return max(working, replicas, 1) }
+
+// limitInOutage applies OutageLimit.
+// Failing jobs still count for the rules, so that their ages are known when the outage ends.
 func (d Decision) limitInOutage(s Settings, o Observation) Decision {
 	if o.Failing == 0 {
 		return d
@@ -19,7 +23,7 @@ func (d Decision) limitInOutage(s Settings, o Observation) Decision {
 	if d.Unmet.Cause != "" {
 		d.Unmet = unmetFailing
 	}
-	if limit := max(working, o.Replicas, s.Min, 1); max(d.Demand, d.Replicas) > limit {
+	if limit := max(OutageLimit(working, o.Replicas), s.Min); max(d.Demand, d.Replicas) > limit {
 		d.Demand = min(d.Demand, limit)
 		d.Replicas = min(d.Replicas, limit)
 		d.Explanation = OutageExplanation
