@@ -10,10 +10,9 @@ import {
   submit,
   SUBMIT_OPTIONS,
 } from "./client.js";
-import type { SubmitOptions } from "./client.js";
 import { type Content, decodePayload, type StandardSchema } from "./codec.js";
 import { Reject, UnknownTask } from "./errors.js";
-import type { Flow } from "./flow.js";
+import type { Flow, SubmitOptions } from "./flow.js";
 import { DEFAULT_TYPE, type Job } from "./job.js";
 import { type LimitOptions, limitsOf } from "./limits.js";
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, Results } from "./map.js";

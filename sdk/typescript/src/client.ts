@@ -20,12 +20,13 @@ import {
   isGiven,
   JOB_OPTIONS,
   jobPath,
-  type JobOptions,
   jsonOf,
   now,
   optionHeaders,
+  type Receipt,
   signalOf,
   startWait,
+  type SubmitOptions,
   type WaitOptions,
 } from "./flow.js";
 import { DEFAULT_TYPE } from "./job.js";
@@ -41,21 +42,6 @@ export interface ClientOptions extends Location {
 }
 
 export const CLIENT_OPTIONS = ["namespace", "url", "socket", "tokenFile", "caFile", "retryFor"] as const;
-
-export interface SubmitOptions extends JobOptions {
-  /** Makes the job unique among those of your account. The default is random. */
-  id?: string;
-  /** The name of a batch that the job joins. Call closeBatch after the last job. */
-  batch?: string;
-  /** The seconds after which the call throws Unavailable. The job may be stored even then. */
-  timeout?: number;
-  /**
-   * Equal calls within one period of so many seconds share a job, which starts when the period ends.
-   *
-   * It cannot be combined with id, delay, notBefore or replace.
-   */
-  coalesce?: number;
-}
 
 export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "coalesce", ...JOB_OPTIONS] as const;
 
@@ -129,13 +115,6 @@ export function isPrintable(text: unknown): boolean {
 function checkText(name: string, text: string): void {
   if (isPrintable(text)) return;
   throw new InvalidRequest(`the ${name} ${JSON.stringify(text)} must be a printable string without spaces around it`);
-}
-
-/** The intake's answer to a submission. */
-export interface Receipt {
-  id: string;
-  new?: boolean;
-  state?: string;
 }
 
 /** Submits one job. */

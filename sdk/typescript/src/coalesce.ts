@@ -4,10 +4,9 @@
 // whatever the clocks say. They only decide how many calls are merged.
 
 import { createHash, randomUUID } from "node:crypto";
-import type { Receipt, SubmitOptions } from "./client.js";
 import { type Content, JSON_TYPE } from "./codec.js";
 import { IdReused } from "./errors.js";
-import { type Flow, isGiven, jobPath, jsonOf, now, optionHeaders } from "./flow.js";
+import { type Flow, isGiven, jobPath, jsonOf, now, optionHeaders, type Receipt, type SubmitOptions } from "./flow.js";
 import { isSeconds, SECONDS_RANGE } from "./limits.js";
 
 // A submitter whose clock lags finds that the period's job has started. Further ids let its calls merge too.

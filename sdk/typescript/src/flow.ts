@@ -38,6 +38,28 @@ export const JOB_OPTIONS = [
   "signal",
 ] as const;
 
+export interface SubmitOptions extends JobOptions {
+  /** Makes the job unique among those of your account. The default is random. */
+  id?: string;
+  /** The name of a batch that the job joins. Call closeBatch after the last job. */
+  batch?: string;
+  /** The seconds after which the call throws Unavailable. The job may be stored even then. */
+  timeout?: number;
+  /**
+   * Equal calls within one period of so many seconds share a job, which starts when the period ends.
+   *
+   * It cannot be combined with id, delay, notBefore or replace.
+   */
+  coalesce?: number;
+}
+
+/** The intake's answer to a submission. */
+export interface Receipt {
+  id: string;
+  new?: boolean;
+  state?: string;
+}
+
 interface SendOptions extends CallOptions {
   jobId?: string;
   /** A time on the clock that now() reads. */

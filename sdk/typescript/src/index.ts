@@ -3,7 +3,7 @@
 export { App, type AppOptions, type Task, type TaskOptions } from "./app.js";
 export { batchedWorker, type BatchedOptions } from "./batched.js";
 export { verifyCallback } from "./callback.js";
-export { Client, type ClientOptions, type JobHandle, type SubmitOptions } from "./client.js";
+export { Client, type ClientOptions, type JobHandle } from "./client.js";
 export type { StandardSchema } from "./codec.js";
 export { currentJob } from "./context.js";
 export {
@@ -23,7 +23,7 @@ export {
   Unavailable,
   WorkpullingError,
 } from "./errors.js";
-export type { CallOptions, JobOptions, WaitOptions } from "./flow.js";
+export type { CallOptions, JobOptions, SubmitOptions, WaitOptions } from "./flow.js";
 export type { Job } from "./job.js";
 export type { JobCounts, JobFilter } from "./listing.js";
 export type { MapOptions, Results } from "./map.js";

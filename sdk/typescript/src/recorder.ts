@@ -1,16 +1,16 @@
 // Records what clients submit in a test, and runs those jobs in the caller's async context.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { SubmitOptions } from "./client.js";
 import { type Content, decodeResult, toJson } from "./codec.js";
 import { type Request, type Response, type StandIn, standInFinders } from "./connection.js";
 import { inStartup } from "./context.js";
 import { ConfigurationError, NotFinished, UnknownTask } from "./errors.js";
 import { summaryOf } from "./failure.js";
+import type { SubmitOptions } from "./flow.js";
 import { Attempt, type Job } from "./job.js";
 import type { MapOptions } from "./map.js";
 import { MemoryIntake, type StoredJob } from "./memory-intake.js";
-import type { CapturedJob, CaptureOptions, CapturedOutcome, Progress, RunOptions } from "./testing.js";
+import type { CapturedJob, CaptureOptions, CapturedOutcome, Progress, RunOptions } from "./testing-types.js";
 import type { HttpWorker } from "./worker.js";
 
 /** What every App and worker has, although its public type hides it. */
