@@ -104,7 +104,14 @@ func TestGoAPIHasNoIncompatibleChange(t *testing.T) {
 	before, after := importablePackages(t, released), importablePackages(t, current)
 	followMovedPackages(before, after)
 	followMovedTypes(before, after)
-	for _, change := range apidiff.ModuleChanges(before, after).Changes {
+	changes := apidiff.ModuleChanges(before, after).Changes
+	// Against an older release, the exports of the releases since then would count as new.
+	if released.isLatestRelease(t) {
+		for _, name := range unlistedExports(after, changes, allowedExports) {
+			t.Errorf("%s is a new export of a plumbing package; move it under internal/, or add it to allowedExports with a reason", name)
+		}
+	}
+	for _, change := range changes {
 		allowed := released.isFirstRelease() &&
 			slices.ContainsFunc(allowedChanges, func(prefix string) bool { return strings.HasPrefix(change.Message, prefix) })
 		if !change.Compatible && !allowed {

@@ -7,6 +7,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
@@ -54,6 +55,15 @@ func (r tree) hasTasksAndIntents() bool {
 func (r tree) hasSchedules() bool {
 	_, err := os.Stat(r.path("docs/guides/schedules.md"))
 	return err == nil
+}
+
+// isLatestRelease reports whether the tree is the Makefile's default. Its directory is named after its commit.
+func (r tree) isLatestRelease(t *testing.T) bool {
+	latest := regexp.MustCompile(`(?m)^RELEASE \?= ([0-9a-f]{40})$`).FindSubmatch(current.read(t, "Makefile"))
+	if latest == nil {
+		t.Fatal("the Makefile names no release; set RELEASE there to a full commit id")
+	}
+	return filepath.Base(string(r)) == string(latest[1])
 }
 
 func must(t *testing.T, err error) {
