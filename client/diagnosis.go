@@ -159,19 +159,19 @@ func (o observation) flowProblems() []flowstate.Problem {
 	return problems
 }
 
-// sourceProblems returns what the sources' conditions add to the producer's report: why they do not
+// sourceProblems returns what the sources' statuses add to the producer's report: why they do not
 // read, and what else needs a person.
 func (o observation) sourceProblems() (failing, hindered []Diagnosis) {
 	for _, source := range o.sources {
-		for _, c := range source.Status.Conditions {
-			p, object := flowstate.New(c.Reason, c.Message, ""), "jobsource "+source.Name
+		object := "jobsource " + source.Name
+		for _, p := range flowstate.OfSource(&source.Status) {
 			switch {
-			case c.Status != troubleOfSources[c.Type], o.reportCovers(source.Name, c):
-			case c.Type != v1alpha1.ConditionReady:
-				hindered = append(hindered, o.of(object, p.Causing("source "+source.Name+" needs attention").AsWarning()))
-			case c.Reason == v1alpha1.ReasonNotReporting:
+			case o.reportCovers(source.Name, p):
+			case p.Severity == v1alpha1.SeverityWarning:
+				hindered = append(hindered, o.of(object, p.Causing("source "+source.Name+" needs attention")))
+			case p.Reason == v1alpha1.ReasonNotReporting:
 				hindered = append(hindered, o.of(object, p.Causing("source "+source.Name+" does not read").AsWarning()))
-			case p.Severity != v1alpha1.SeverityTransient && c.Reason != v1alpha1.ReasonConnecting && c.Reason != v1alpha1.ReasonConfigurationPending:
+			case p.Severity == v1alpha1.SeverityError:
 				failing = append(failing, o.of(object, p.Causing("source "+source.Name+" does not read")))
 			}
 		}
@@ -179,20 +179,17 @@ func (o observation) sourceProblems() (failing, hindered []Diagnosis) {
 	return failing, hindered
 }
 
-// reportCovers reports whether the producer's report is a fresher account of a source's condition.
+// reportCovers reports whether the producer's report is a fresher account of a source's problem.
 // Only the operator knows of some unapplied settings, such as those that wait for a restart.
-func (o observation) reportCovers(source string, c metav1.Condition) bool {
+func (o observation) reportCovers(source string, p flowstate.Problem) bool {
 	if o.report == nil || !slices.ContainsFunc(o.report.Sources, func(s Source) bool { return s.Name == source }) {
 		return false
 	}
-	return c.Type != v1alpha1.ConditionSettingsApplied ||
-		slices.ContainsFunc(o.report.Problems, func(p flowstate.Problem) bool { return p.ShownBy(c) })
-}
-
-// troubleOfSources has the status with which a source's condition reports a problem.
-var troubleOfSources = map[string]metav1.ConditionStatus{
-	v1alpha1.ConditionReady: metav1.ConditionFalse, v1alpha1.ConditionSettingsApplied: metav1.ConditionFalse,
-	v1alpha1.ConditionReadAheadBlocked: metav1.ConditionTrue, v1alpha1.ConditionHasSetAsideMessages: metav1.ConditionTrue,
+	unapplied := p.Reason == v1alpha1.ReasonSettingNotApplied || p.Reason == v1alpha1.ReasonProducerOutdated
+	if !unapplied || p.Severity != v1alpha1.SeverityWarning {
+		return true
+	}
+	return slices.ContainsFunc(o.report.Problems, func(other flowstate.Problem) bool { return other.Message() == p.Message() })
 }
 
 // poolProblems returns the pools whose every job fails, and what else is wrong with the pools.
@@ -205,7 +202,7 @@ func (o observation) poolProblems(stalled bool) (paused, others []Diagnosis) {
 			others = append(others, o.finalizers(name, pool, v1alpha1.FinalizerPool))
 			continue
 		}
-		for _, p := range flowstate.OfStatus(pool.Status.Conditions, pool.Status.Problems) {
+		for _, p := range flowstate.OfPool(&pool.Status) {
 			switch {
 			case isDeletion(p):
 				others = append(others, o.ofPool(pool, p.Causing(name+" is being deleted")))
@@ -225,7 +222,7 @@ func (o observation) poolProblems(stalled bool) (paused, others []Diagnosis) {
 // worstPool describes the first pool that needs a person, or else the first that is not ready.
 func (o observation) worstPool() (worst Diagnosis) {
 	for _, pool := range o.pools {
-		for _, p := range flowstate.OfStatus(pool.Status.Conditions, pool.Status.Problems) {
+		for _, p := range flowstate.OfPool(&pool.Status) {
 			d := o.ofPool(pool, p.Causing("pool "+pool.Name+" has no ready worker"))
 			if p.Severity == v1alpha1.SeverityError {
 				return d

@@ -444,6 +444,11 @@ func (in *JobSourceStatus) DeepCopyInto(out *JobSourceStatus) {
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}
 	}
+	if in.Problems != nil {
+		in, out := &in.Problems, &out.Problems
+		*out = make([]Problem, len(*in))
+		copy(*out, *in)
+	}
 	if in.Depth != nil {
 		in, out := &in.Depth, &out.Depth
 		*out = new(int64)

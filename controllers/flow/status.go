@@ -98,13 +98,7 @@ func (o *observation) listProblems(status *v1alpha1.WorkPullingFlowStatus, ready
 	slices.SortStableFunc(others, func(a, b conditions.Condition) int { return a.Problem.Rank() - b.Problem.Rank() })
 	all := conditions.Problems(ready, others...)
 	status.Problems = all[:min(len(all), maxProblems)]
-	status.ConditionsHash = ""
-	// The hash is written only if readers need it: an older CRD drops it, and each reconcile would patch it.
-	if slices.ContainsFunc(status.Problems, func(p v1alpha1.Problem) bool {
-		return !slices.ContainsFunc(status.Conditions, flowstate.FromAPI(p).ShownBy)
-	}) {
-		status.ConditionsHash = flowstate.HashConditions(status.Conditions)
-	}
+	status.ConditionsHash = flowstate.HashConditions(status.Conditions, status.Problems)
 }
 
 // firstAllClear matches a new flow's first report that nothing is wrong.

@@ -153,7 +153,7 @@ func (w *clusterWorld) wantServing(workers int) {
 
 func (w *clusterWorld) wantProblem(text string) {
 	w.t.Helper()
-	problems := flowstate.OfStatus(w.pool.Status.Conditions, w.pool.Status.Problems)
+	problems := flowstate.OfPool(&w.pool.Status)
 	if !slices.ContainsFunc(problems, func(p flowstate.Problem) bool { return strings.Contains(p.Message(), text) }) {
 		w.t.Errorf("no problem says %q: %+v", text, problems)
 	}

@@ -111,6 +111,7 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	}
 	o.recordRollout(&status, t)
 	conditions.SetProgress(&status.Conditions, o.pool.Generation, o.progress(t, ready, progressing))
+	status.ConditionsHash = flowstate.HashConditions(status.Conditions, status.Problems)
 	return status, changed
 }
 

@@ -247,6 +247,25 @@ func TestAPodThatWouldIgnoreASettingIsReplacedFirst(t *testing.T) {
 	check("a released pod without the setting", oldImage, true)
 }
 
+func TestProblemsKeepTheirPartsAcrossAnOperatorRestart(t *testing.T) {
+	o := reading(t)
+	report := o.stats.Sources[0]
+	report.Reason = runtimeconfig.SourceQueueNotFound
+	report.Cause = "a; b"
+	report.Remedy = "c; d"
+	report.UnappliedCause = "e"
+	report.UnappliedRemedy = "f"
+	want := []flowstate.Problem{flowstate.New(v1alpha1.ReasonQueueNotFound, "a; b", "c; d"), flowstate.SettingNotApplied(report)}
+	for range 2 {
+		o.source.Status, _ = makeStatus(o, planFor(t, o, oldImage), flowstate.Problem{})
+		if diff := cmp.Diff(want, flowstate.OfSource(&o.source.Status)); diff != "" {
+			t.Errorf("reconnecting %v (-want +got):\n%s", o.reconnecting, diff)
+		}
+		o.stats = nil
+		o.reconnecting = true
+	}
+}
+
 func TestTheUsedConsumerOutlastsPodAndReport(t *testing.T) {
 	o := reading(t)
 	o.stats.Sources[0].Consumer = &protocolv1.SourceConsumer{Name: "ORDERS/mail"}

@@ -53,7 +53,7 @@ func makeStatus(o *observation, p plan, obstacle flowstate.Problem) (v1alpha1.Jo
 	setAside := conditions.Unknown(v1alpha1.ConditionHasSetAsideMessages, broker.Reason, "")
 	blocked := conditions.Unknown(v1alpha1.ConditionReadAheadBlocked, broker.Reason, "")
 	applied := conditions.Unknown(v1alpha1.ConditionSettingsApplied, broker.Reason, "")
-	unchanged := o.source.Status.ObservedGeneration == o.source.Generation && o.previous(accepted) == accepted
+	unchanged := o.source.Status.ObservedGeneration == o.source.Generation && o.previous(accepted).Reason == accepted.Reason
 	switch {
 	case o.reconnecting && unchanged:
 		// The last report stays, so that an operator restart changes no condition.
@@ -71,6 +71,9 @@ func makeStatus(o *observation, p plan, obstacle flowstate.Problem) (v1alpha1.Jo
 	ready := o.ready(accepted, available, broker)
 	changed := conditions.Set(&status.Conditions, o.source.Generation, ready, accepted, available, broker, applied, blocked, setAside)
 	conditions.SetProgress(&status.Conditions, o.source.Generation, o.progress(p, ready, applied, report))
+	status.Problems = conditions.Problems(ready,
+		warningIf(applied, metav1.ConditionFalse), warningIf(blocked, metav1.ConditionTrue), warningIf(setAside, metav1.ConditionTrue))
+	status.ConditionsHash = flowstate.HashConditions(status.Conditions, status.Problems)
 	// That nothing is wrong is worth an Event only after something was.
 	return status, slices.DeleteFunc(changed, func(t conditions.Transition) bool {
 		trouble, clears := clearedBy[t.Reason]
@@ -80,8 +83,14 @@ func makeStatus(o *observation, p plan, obstacle flowstate.Problem) (v1alpha1.Jo
 
 // previous returns the condition of c's type from the last status, or c if that has none.
 func (o *observation) previous(c conditions.Condition) conditions.Condition {
-	if last := meta.FindStatusCondition(o.source.Status.Conditions, c.Type); last != nil {
-		c.Status, c.Reason, c.Message = last.Status, last.Reason, last.Message
+	last, _ := conditions.Find(o.source.Status.Conditions, o.source.Status.Problems, c.Type)
+	return cmp.Or(last, c)
+}
+
+// warningIf returns c with a warning if it has the status bad.
+func warningIf(c conditions.Condition, bad metav1.ConditionStatus) conditions.Condition {
+	if c.Status == bad {
+		c.Problem = c.AsProblem().AsWarning()
 	}
 	return c
 }
@@ -91,17 +100,18 @@ func (o *observation) flowAccepted() conditions.Condition {
 	name := o.source.Spec.Flow
 	switch {
 	case o.flow == nil:
-		return conditions.False(kind, v1alpha1.ReasonFlowNotFound,
-			fmt.Sprintf("there is no flow %q in namespace %s; create it or correct spec.flow", name, o.source.Namespace))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonFlowNotFound,
+			fmt.Sprintf("there is no flow %q in namespace %s", name, o.source.Namespace), "create it or correct spec.flow"))
 	case o.flow.Spec.Queue.Type == v1alpha1.QueueMemory:
-		return conditions.False(kind, v1alpha1.ReasonFlowNotDurable, fmt.Sprintf(
-			"flow %q has a Memory queue, which could lose a message after the broker has removed it; use a flow with queue.type Local or PostgreSQL", name))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonFlowNotDurable,
+			fmt.Sprintf("flow %q has a Memory queue, which could lose a message after the broker has removed it", name),
+			"use a flow with queue.type Local or PostgreSQL"))
 	case o.flow.DeletionTimestamp != nil:
 		return conditions.False(kind, v1alpha1.ReasonFlowDeleting, fmt.Sprintf("flow %q is being deleted; messages stay at the broker", name))
 	case o.stats != nil && o.stats.Jobs == nil: // only the first release reports no job counts
-		return conditions.False(kind, v1alpha1.ReasonProducerOutdated, fmt.Sprintf(
-			"the producer of flow %q runs an older runtime without sources; to replace its pod, run: %s",
-			name, conditions.UpdateCommand(o.source.Namespace, "wpf", name)))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
+			fmt.Sprintf("the producer of flow %q runs an older runtime without sources", name),
+			"to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "wpf", name)))
 	}
 	return conditions.True(kind, v1alpha1.ReasonFlowFound, "")
 }
@@ -156,7 +166,11 @@ func (o *observation) brokerConnected(report *protocolv1.SourceStatus) condition
 		return conditions.Unknown(kind, v1alpha1.ReasonReadingPaused, report.Message)
 	}
 	// A reason from a later version becomes Misconfigured, and keeps its message.
-	return conditions.False(kind, cmp.Or(failures[report.Reason], v1alpha1.ReasonMisconfigured), report.Message)
+	reason := cmp.Or(failures[report.Reason], v1alpha1.ReasonMisconfigured)
+	if report.Cause == "" {
+		return conditions.False(kind, reason, report.Message)
+	}
+	return conditions.FalseBecause(kind, flowstate.New(reason, report.Cause, report.Remedy))
 }
 
 func hasSetAside(report *protocolv1.SourceStatus) conditions.Condition {
@@ -171,7 +185,7 @@ func hasSetAside(report *protocolv1.SourceStatus) conditions.Condition {
 func (o *observation) readAheadBlocked(report *protocolv1.SourceStatus) conditions.Condition {
 	const kind = v1alpha1.ConditionReadAheadBlocked
 	if problem := flowstate.FlowOf(o.source.Namespace, o.flow).ReadAheadBlocked(report); problem.Found() {
-		return conditions.True(kind, problem.Reason, problem.Message())
+		return conditions.TrueWith(kind, problem)
 	}
 	return conditions.False(kind, v1alpha1.ReasonReadAheadClear, "")
 }
@@ -183,16 +197,16 @@ func (o *observation) settingsApplied(p plan, report *protocolv1.SourceStatus) c
 	case report.ConfigHash != p.configHash:
 		return conditions.Unknown(kind, v1alpha1.ReasonConfigurationPending, "the source has not taken its new configuration yet")
 	case maxJobs > 0 && report.Jobs == nil:
-		return conditions.False(kind, v1alpha1.ReasonProducerOutdated, fmt.Sprintf(
-			"the producer of flow %q runs an older runtime that ignores readAhead.maxJobs; to replace its pod, run: %s",
-			o.flow.Name, conditions.UpdateCommand(o.source.Namespace, "wpf", o.flow.Name)))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
+			fmt.Sprintf("the producer of flow %q runs an older runtime that ignores readAhead.maxJobs", o.flow.Name),
+			"to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "wpf", o.flow.Name)))
 	case report.GetJobs().GetMaxJobs() != maxJobs:
 		return conditions.Unknown(kind, v1alpha1.ReasonConfigurationPending, "the flow's producer has not taken the new readAhead.maxJobs yet")
 	case unapplied.Found():
 		return conditions.FalseBecause(kind, unapplied)
 	case p.restartPending:
-		return conditions.False(kind, v1alpha1.ReasonSettingNotApplied, "the source runs with "+runtimeedit.OutdatedSettings+
-			"; to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "jobsource", o.source.Name))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonSettingNotApplied, "the source runs with "+runtimeedit.OutdatedSettings,
+			"to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "jobsource", o.source.Name)))
 	}
 	return conditions.True(kind, v1alpha1.ReasonSettingsApplied, "")
 }
@@ -214,7 +228,7 @@ func (o *observation) ready(accepted, available, broker conditions.Condition) co
 	case broker.Status != metav1.ConditionTrue && (o.flow.IsSuspended() || o.flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled):
 		return conditions.True(kind, v1alpha1.ReasonSuspended, fmt.Sprintf("flow %q is suspended; messages stay at the broker", o.flow.Name))
 	case broker.Status != metav1.ConditionTrue:
-		return conditions.False(kind, broker.Reason, broker.Message)
+		return conditions.Condition{Type: kind, Status: metav1.ConditionFalse, Reason: broker.Reason, Message: broker.Message, Problem: broker.Problem}
 	}
 	return conditions.True(kind, v1alpha1.ReasonReading, "")
 }

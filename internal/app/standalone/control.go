@@ -47,6 +47,7 @@ func (c *control) describe(w http.ResponseWriter, r *http.Request) {
 		if report.GetState() == runtimeconfig.StateStandby {
 			for _, problem := range flowstate.FlowOf("", planned.WorkPullingFlow).Problems(report) {
 				flow.Status.Conditions, flow.Status.Problems = notReady(problem)
+				flow.Status.ConditionsHash = flowstate.HashConditions(flow.Status.Conditions, flow.Status.Problems)
 			}
 		}
 		all.Flows = append(all.Flows, flow)
@@ -86,6 +87,7 @@ func (c *control) describePool(planned *poolPlan) v1alpha1.WorkerPool {
 		})
 		pool.Status.Problems = append(pool.Status.Problems, replaced.ToAPI())
 	}
+	pool.Status.ConditionsHash = flowstate.HashConditions(pool.Status.Conditions, pool.Status.Problems)
 	pool.Status.Replicas, pool.Status.Ready = pool.Spec.Replicas, &ready
 	return pool
 }

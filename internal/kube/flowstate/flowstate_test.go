@@ -102,6 +102,28 @@ func TestAFullVolumeNamesWhatFillsIt(t *testing.T) {
 	}
 }
 
+func TestTheHashDecidesWhetherProblemsAreCurrent(t *testing.T) {
+	quota := New(v1alpha1.ReasonQuotaExceeded, "full", "raise it")
+	conditions := []metav1.Condition{{Type: "Ready", Status: "False", Reason: quota.Reason, Message: "other words"}}
+	recorded := []v1alpha1.Problem{quota.ToAPI()}
+	hash := HashConditions(conditions, recorded)
+	check := func(want Problem) {
+		t.Helper()
+		for kind, got := range map[string][]Problem{
+			"flow":   OfFlow(&v1alpha1.WorkPullingFlowStatus{Conditions: conditions, Problems: recorded, ConditionsHash: hash}),
+			"pool":   OfPool(&v1alpha1.WorkerPoolStatus{Conditions: conditions, Problems: recorded, ConditionsHash: hash}),
+			"source": OfSource(&v1alpha1.JobSourceStatus{Conditions: conditions, Problems: recorded, ConditionsHash: hash}),
+		} {
+			if diff := cmp.Diff([]Problem{want}, got); diff != "" {
+				t.Errorf("%s (-want +got):\n%s", kind, diff)
+			}
+		}
+	}
+	check(quota)
+	conditions[0].Message = "after a rollback"
+	check(New(quota.Reason, "after a rollback", ""))
+}
+
 func TestProblemsOfAStatus(t *testing.T) {
 	quota := New(v1alpha1.ReasonQuotaExceeded, "a; b", "c; d")
 	notReady := metav1.Condition{Type: "Ready", Status: "False", Reason: quota.Reason, Message: quota.Message()}
@@ -114,7 +136,7 @@ func TestProblemsOfAStatus(t *testing.T) {
 		"a released operator":            {notReady, nil, []Problem{New(quota.Reason, "a; b; c", "d")}},
 		"left behind by a rollback":      {metav1.Condition{Type: "Ready", Status: "True"}, []v1alpha1.Problem{quota.ToAPI()}, nil},
 	} {
-		if diff := cmp.Diff(tc.want, OfStatus([]metav1.Condition{tc.ready}, tc.recorded)); diff != "" {
+		if diff := cmp.Diff(tc.want, OfPool(&v1alpha1.WorkerPoolStatus{Conditions: []metav1.Condition{tc.ready}, Problems: tc.recorded})); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}

@@ -69,7 +69,7 @@ func (p Problem) AsWarning() Problem { return Warning(p.Reason, p.Cause, p.Remed
 var transient = []string{
 	v1alpha1.ReasonPodStarting, v1alpha1.ReasonCertificatePending, v1alpha1.ReasonQueueLoading, v1alpha1.ReasonSuspended,
 	v1alpha1.ReasonDeleting, v1alpha1.ReasonWorkersUnready, v1alpha1.ReasonNoActiveProducer, v1alpha1.ReasonProducerSilent,
-	v1alpha1.ReasonFlowDeleting, runtimeconfig.SourceNotReporting,
+	v1alpha1.ReasonFlowDeleting, runtimeconfig.SourceNotReporting, v1alpha1.ReasonConnecting, v1alpha1.ReasonConfigurationPending,
 }
 
 // Rated returns p with a severity.

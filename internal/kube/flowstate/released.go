@@ -13,6 +13,7 @@ import (
 )
 
 // The operators, producers and sources of the releases 6f75045 and f4f183ce send messages only.
+// Up to 7f32ab11, most statuses lack the hash, and those of sources also the problems.
 // This file reads those, so a new reason does not belong here.
 
 // endsWithRemedy are the reasons whose message ends with a clause that says what to do.
@@ -52,3 +53,35 @@ func ofReleasedConditions(conditions []metav1.Condition) (problems []Problem) {
 	}
 	return problems
 }
+
+// troubleOfSources has the status with which a source's condition reports a warning.
+var troubleOfSources = map[string]metav1.ConditionStatus{
+	v1alpha1.ConditionSettingsApplied:  metav1.ConditionFalse,
+	v1alpha1.ConditionReadAheadBlocked: metav1.ConditionTrue, v1alpha1.ConditionHasSetAsideMessages: metav1.ConditionTrue,
+}
+
+func ofReleasedSourceConditions(conditions []metav1.Condition) (problems []Problem) {
+	for _, c := range conditions {
+		switch {
+		case c.Type == v1alpha1.ConditionReady && c.Status == metav1.ConditionFalse:
+			problems = append(problems, New(c.Reason, c.Message, ""))
+		case c.Status == troubleOfSources[c.Type]:
+			problems = append(problems, Warning(c.Reason, c.Message, ""))
+		}
+	}
+	return problems
+}
+
+type conditionReader func([]metav1.Condition) []Problem
+
+// ofReleasedStatus keeps the recorded problems that a condition shows, and reads the other conditions.
+// After a rollback, the operator changes the conditions and leaves status.problems behind.
+func ofReleasedStatus(conditions []metav1.Condition, recorded []Problem, read conditionReader) []Problem {
+	shown := slices.DeleteFunc(recorded, func(p Problem) bool { return !slices.ContainsFunc(conditions, p.shownBy) })
+	unexplained := slices.DeleteFunc(slices.Clone(conditions), func(c metav1.Condition) bool {
+		return slices.ContainsFunc(shown, func(p Problem) bool { return p.shownBy(c) })
+	})
+	return List(append(read(unexplained), shown...)...)
+}
+
+func (p Problem) shownBy(c metav1.Condition) bool { return strings.Contains(c.Message, p.Message()) }

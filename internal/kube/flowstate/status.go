@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"slices"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -22,11 +20,12 @@ func FromAPI(p v1alpha1.Problem) Problem {
 	return Problem{Reason: p.Reason, Severity: p.Severity, Cause: p.Cause, Remedy: p.Remedy, Subject: Subject{p.Job, p.Key, p.Worker}}
 }
 
-// ShownBy reports whether a condition's message was made from p.
-func (p Problem) ShownBy(c metav1.Condition) bool { return strings.Contains(c.Message, p.Message()) }
-
-// HashConditions returns the value of status.conditionsHash.
-func HashConditions(conditions []metav1.Condition) string {
+// HashConditions returns the value of status.conditionsHash. It is empty without problems, because an
+// older CRD drops it, and each reconcile of a healthy object would patch it.
+func HashConditions(conditions []metav1.Condition, problems []v1alpha1.Problem) string {
+	if len(problems) == 0 {
+		return ""
+	}
 	var text []byte
 	for _, c := range conditions {
 		text = fmt.Appendf(text, "%q%q%q%q", c.Type, c.Status, c.Reason, c.Message)
@@ -37,24 +36,26 @@ func HashConditions(conditions []metav1.Condition) string {
 
 // OfFlow returns the problems in the status of a flow.
 func OfFlow(s *v1alpha1.WorkPullingFlowStatus) []Problem {
-	return ofStatus(s.Conditions, s.Problems, s.ConditionsHash == HashConditions(s.Conditions))
+	return ofStatus(s.Conditions, s.Problems, s.ConditionsHash, ofReleasedConditions)
 }
 
-// OfStatus returns the problems in a status that has no hash of its conditions, such as a pool's.
-func OfStatus(conditions []metav1.Condition, recorded []v1alpha1.Problem) []Problem {
-	return ofStatus(conditions, recorded, false)
+// OfPool returns the problems in the status of a pool.
+func OfPool(s *v1alpha1.WorkerPoolStatus) []Problem {
+	return ofStatus(s.Conditions, s.Problems, s.ConditionsHash, ofReleasedConditions)
 }
 
-func ofStatus(conditions []metav1.Condition, recorded []v1alpha1.Problem, current bool) []Problem {
+// OfSource returns the problems in the status of a source. Those that leave it ready are warnings.
+func OfSource(s *v1alpha1.JobSourceStatus) []Problem {
+	return ofStatus(s.Conditions, s.Problems, s.ConditionsHash, ofReleasedSourceConditions)
+}
+
+func ofStatus(conditions []metav1.Condition, recorded []v1alpha1.Problem, hash string, released conditionReader) []Problem {
 	var problems []Problem
 	for _, entry := range recorded {
-		// After a rollback, the operator changes the conditions and leaves status.problems behind.
-		if p := FromAPI(entry); current || slices.ContainsFunc(conditions, p.ShownBy) {
-			problems = append(problems, p)
-		}
+		problems = append(problems, FromAPI(entry))
 	}
-	unexplained := slices.DeleteFunc(slices.Clone(conditions), func(c metav1.Condition) bool {
-		return slices.ContainsFunc(problems, func(p Problem) bool { return p.ShownBy(c) })
-	})
-	return List(append(ofReleasedConditions(unexplained), problems...)...)
+	if hash == "" || hash != HashConditions(conditions, recorded) {
+		return ofReleasedStatus(conditions, problems, released)
+	}
+	return List(problems...)
 }

@@ -63,7 +63,7 @@ func Find(list []metav1.Condition, problems []v1alpha1.Problem, kind string) (Co
 	}
 	c := Condition{Type: kind, Status: found.Status, Reason: found.Reason, Message: found.Message}
 	for _, entry := range problems {
-		if p := flowstate.FromAPI(entry); p.ShownBy(*found) {
+		if p := flowstate.FromAPI(entry); p.Message() == found.Message {
 			c.Problem = p
 			break
 		}

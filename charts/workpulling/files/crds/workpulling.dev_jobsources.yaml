@@ -3859,6 +3859,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              conditionsHash:
+                description: conditionsHash identifies the conditions with which problems
+                  was written. It stops matching when an older operator changes them.
+                maxLength: 64
+                minLength: 1
+                type: string
               consumer:
                 description: consumer is the JetStream consumer that the source last
                   used, as <stream>/<consumer>. The source does not create it again
@@ -3884,6 +3890,62 @@ spec:
                 format: int64
                 minimum: -1
                 type: integer
+              problems:
+                description: problems are what the conditions report as wrong, the
+                  most urgent first.
+                items:
+                  description: Problem is one thing that is wrong, in parts, so that
+                    programs need not parse a message.
+                  properties:
+                    cause:
+                      description: cause says what is wrong.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    job:
+                      description: job is the id of the job that a flow's problem
+                        names.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    key:
+                      description: key is the key that a flow's problem names.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    reason:
+                      description: reason is a CamelCase identifier, as in a condition's
+                        reason.
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    remedy:
+                      description: remedy says what to do, if that is known.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    severity:
+                      description: severity is Error if the object does not work until
+                        a person acts, Warning if it works but needs a person, and
+                        Transient if the problem should end by itself.
+                      enum:
+                      - Error
+                      - Warning
+                      - Transient
+                      type: string
+                    worker:
+                      description: worker is the worker that a flow's problem names.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                  required:
+                  - cause
+                  - reason
+                  - severity
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               setAside:
                 description: setAside is the number of messages that cannot become
                   jobs and stay at the broker. Absent means not reported.
