@@ -1,4 +1,5 @@
 // Package crd holds the CustomResourceDefinitions for programs that validate objects without an API server.
+// This package is plumbing; most programs need only the packages workpulling and client.
 package crd
 
 import _ "embed"

@@ -1,4 +1,5 @@
 // Package flow reconciles WorkPullingFlows: the producer's StatefulSet and what it needs, the flow's status, and its end.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // A reconcile is observe → plan (pure) → apply → status (pure) → patch once → events after success.
 //

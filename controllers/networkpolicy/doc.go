@@ -1,4 +1,5 @@
 // Package networkpolicy plans who may open connections to the pods of flows and pools. It is pure.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - A port of the runtime is open to those that need it and to nobody else.

@@ -1,4 +1,5 @@
 // Package podbuilder turns a flow or a pool into pods. It is pure: the same input gives the same bytes.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - What the user wrote stays as written. The only edits of an app container are the preStop hook of a worker, which wraps the

@@ -1,4 +1,5 @@
 // Package pool reconciles WorkerPools. It owns worker Pods directly, because choosing exactly which worker leaves is the product.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // A reconcile is observe → plan (pure) → apply → status (pure) → patch once → events after success.
 //

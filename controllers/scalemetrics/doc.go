@@ -1,5 +1,6 @@
 // Package scalemetrics is the one source of the numbers that autoscalers go by. Every way out, the external metrics API, KEDA and Prometheus,
 // reads the same snapshot.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - Unknown is never zero. A number that is not known, or that is too old, is an error for whoever asks, so that replicas hold.

@@ -1,5 +1,6 @@
 // Package source reconciles JobSources: a Deployment with its ConfigMap, ServiceAccount and
 // NetworkPolicy. Only the operator uses it.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - No Secret is read. The kubelet mounts them, and the source reports what is missing.

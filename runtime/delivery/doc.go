@@ -1,6 +1,7 @@
 // Package delivery holds the two state machines of the work-pulling protocol. The Controller runs in
 // the producer sidecar. The ConsumerGroup runs in the worker sidecar: it owns the running handlers,
 // and a Consumer for each flow that the worker pulls from (demand, buffer, settlements).
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // The Controller routes events (controller.go, session.go, write.go) to parts that own their state.
 // In the order in which a job meets them:

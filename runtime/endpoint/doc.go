@@ -1,6 +1,7 @@
 // Package endpoint runs the pure state machines of runtime/delivery: it gives them goroutines, time, a queue,
 // and streams. Producer hosts a Controller, Worker a group of Consumers, and Client is a producer endpoint at the other end of a stream.
 // Sidecars are made of these, and so is the Go API in the root of the module.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - One goroutine at a time steps a machine, in the order in which events were posted. If the

@@ -1,5 +1,6 @@
 // Package fencing decides which workers may bind to a flow and who may submit to it. It is the only
 // package of the runtime that calls the API server. Start reading at checks.go.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Guard makes the checks in a producer, and Verifier the token checks alone. Tenure decides how a
 // worker holds its pod's Lease, and Candidate when a standby producer takes over the queue.

@@ -1,4 +1,5 @@
 // Package protocol holds the words of the work-pulling protocol: its messages, their limits and their validation.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // The types here are plain values. The machines in runtime/delivery exchange them, runtime/protocol/v1 is their wire form
 // (protobuf), and runtime/transport carries that over gRPC.

@@ -1,5 +1,6 @@
 // Package sharedsecret is identity where there is no Kubernetes: a directory with a random secret and a server certificate, made for
 // one flow's processes on one machine, or on a few that share the two client files.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - There is no mode without it: a producer outside of Kubernetes serves TLS 1.3 and asks every peer for the secret.

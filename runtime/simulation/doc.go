@@ -1,6 +1,7 @@
 // Package simulation runs the machines of runtime/delivery in a world made of one seed: a virtual clock, a network that
 // drops, repeats, reorders and cuts, a work queue that fails before and after its commits, submitters, workers with handlers
 // that succeed, fail, hang and kill, and a chaos that crashes, pauses, replaces, drains and takes over anything at any step.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // The world is single-threaded and deterministic: the same seed and profile give the same trace, byte for byte, so that every
 // violation is reproduced by its seed alone. Nothing here sleeps or reads a clock.

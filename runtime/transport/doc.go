@@ -1,5 +1,6 @@
 // Package transport carries the work-pulling protocol over gRPC. It provides the TLS
 // configurations, bearer tokens, streams and their limits. An Authenticator judges the tokens.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants, and what each prevents:
 //   - Every connection uses TLS 1.3, and clients verify the server's CA, name and key usage. So a

@@ -1,5 +1,6 @@
 // Package control serves WorkerControl: how the operator asks one worker whether it is busy, cordons it if idle, drains it, and
 // takes that back.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - Only a client with a certificate of the operator's CA and the operator's name is answered.

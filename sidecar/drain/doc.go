@@ -1,5 +1,6 @@
 // Package drain is the pod-internal access to a worker's drain: an HTTP endpoint on a Unix socket that the prestop program calls
 // before the app gets its SIGTERM.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - POST /drain begins the drain at once and answers when nothing runs any more and every settlement was taken over, or when

@@ -1,5 +1,6 @@
 // Package handler invokes the worker's app: over plain HTTP, one POST per delivery, as a CloudEvent in binary mode (HTTP), or over the
 // gRPC streams that the processes of the app open on a Unix socket, several deliveries a frame (Streams).
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants, whichever way:
 //   - Only what the app plainly says is success; everything that is not understood is a failure (B-180). Over HTTP that is a complete 2xx answer

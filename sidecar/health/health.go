@@ -1,5 +1,6 @@
 // Package health answers kubelet's probes over HTTP. It exports the server that the sidecars and
 // the scaler share.
+// This package is plumbing; most programs need only the packages workpulling and client.
 package health
 
 import (

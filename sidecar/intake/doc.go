@@ -1,4 +1,5 @@
 // Package intake is the HTTP API for jobs: CloudEvents and plain bodies in, durable receipts out.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - 2xx means stored: durably, or, where the queue is volatile, 202 with "Workpulling-Durability: volatile". Every other

@@ -1,5 +1,6 @@
 // Package producer is the producer sidecar: it wires the queue, the controller, the streams of workers, the intake and the
 // reports to the operator.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - The data plane needs neither the operator nor, for workers that are already bound, the API server: reports, configuration and

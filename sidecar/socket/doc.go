@@ -1,4 +1,5 @@
 // Package socket listens on the Unix sockets by which the containers of a pod reach the sidecar in it.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - Every user of the pod may connect, for the app may run as any; nobody outside of it can. Which containers see a socket is decided by

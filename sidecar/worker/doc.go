@@ -1,5 +1,6 @@
 // Package worker is the sidecar of a worker pod. It connects an endpoint.Worker to its producers, to
 // the app (over HTTP or streams), to the preStop hook and to the operator, and serves probes and metrics.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants, with the attack or fault that each one stops:
 //   - The pod's token goes only to a server whose certificate is valid for the flow's producer, so an

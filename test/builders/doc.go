@@ -1,4 +1,5 @@
 // Package builders makes flows and pools for tests: MakeFlow("orders", "shop").Memory().Obj().
+// This package is plumbing for Workpulling's own tests.
 //
 // Invariants:
 //

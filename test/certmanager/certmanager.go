@@ -1,6 +1,7 @@
 // Package certmanager stands in for cert-manager in tests: it answers CertificateRequests as cert-manager's own controllers do for an issuer of
 // kind CA, with real certificates. It is here because the tests run where no registry with cert-manager's image can be reached. What it
 // does not show is how the true one validates requests and what other kinds of issuers answer.
+// This package is plumbing for Workpulling's own tests.
 package certmanager
 
 import (

@@ -1,5 +1,6 @@
 // Package chaos breaks a real cluster for a stated time while jobs are submitted, and reports what became of them. `make chaos MINUTES=n`
 // runs it.
+// This package is plumbing for Workpulling's own tests.
 //
 // Two flows are under load, one with a Local queue and one whose two producers share a PostgreSQL server. A Plan deals faults: processes
 // killed and paused, pods deleted by force, nodes cut off and drained, the API server, the operator and the database away, pools rolled

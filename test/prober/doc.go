@@ -1,5 +1,6 @@
 // Package prober loads flows, keeps books of what they promised and what became of it, and judges: it is what the crash tests and the
 // chaos runner have in common.
+// This package is plumbing for Workpulling's own tests.
 //
 // A Load submits jobs and asks after every accepted one until it is settled. An app (RunApp) handles jobs and writes each run into a
 // ledger of its worker. Judge compares the two.

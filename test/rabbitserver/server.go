@@ -1,4 +1,5 @@
 // Package rabbitserver runs a private node of RabbitMQ for tests and benchmarks.
+// This package is plumbing for Workpulling's own tests.
 package rabbitserver
 
 import (

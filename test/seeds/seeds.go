@@ -1,4 +1,5 @@
 // Package seeds gives randomised tests their seed. Each seed is in the log of its test, in the form that replays it.
+// This package is plumbing for Workpulling's own tests.
 package seeds
 
 import (

@@ -1,4 +1,5 @@
 // Package bed runs the programs of the tutorials as processes of their own, against the real runtime on a queue on disk, and breaks them.
+// This package is plumbing for Workpulling's own tests.
 //
 // Invariants:
 //   - Nothing outside of tests imports it.

@@ -1,4 +1,5 @@
 // Package tokentest makes ServiceAccount tokens as an API server does, with real keys, for tests.
+// This package is plumbing; most programs need only the packages workpulling and client.
 package tokentest
 
 import (

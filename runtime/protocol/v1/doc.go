@@ -1,4 +1,5 @@
 // Package protocolv1 is the wire form of the protocol: what `make proto` makes of workpulling.proto, with nothing by hand but this.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - A field's number and meaning never change, and a removed number is reserved: producers and sidecars of neighbouring releases

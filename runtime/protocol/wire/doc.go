@@ -1,4 +1,5 @@
 // Package wire converts between the protocol's values and their protobuf form.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - Decoding validates: what it returns without an error keeps every limit of runtime/protocol, and everything else is an

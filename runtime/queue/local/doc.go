@@ -1,5 +1,6 @@
 // Package local is the WorkQueue on one volume: a write-ahead journal in front of a bbolt tree.
 // "Stored" means synced to disk. See docs/design/local-queue.md for the format and the reasons.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Concurrent writes form a group, which takes one journal record and one sync (commit.go). The
 // group's changes then enter the active memtable. A full memtable is frozen and flushed to the tree

@@ -1,4 +1,5 @@
 // Package memory is the volatile WorkQueue: its jobs are lost when the process ends.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // It keeps every rule of the contract except durability: epochs, fencing, first write wins,
 // tombstones and dead letters. A controller that restarts within the process loses nothing. With

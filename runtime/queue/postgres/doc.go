@@ -1,5 +1,6 @@
 // Package postgres is the WorkQueue on a PostgreSQL database (14 or later) that several processes share: "stored" means committed and
 // flushed by the server.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Schema, transactions and the reasons: docs/design/postgres-queue.md.
 //

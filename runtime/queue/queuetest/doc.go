@@ -1,5 +1,6 @@
 // Package queuetest is the suite that every WorkQueue passes (contract B-040…B-060, B-238). A back-end calls Run from
 // one of its tests and says how to make, open and, where it can, damage and hang its storage.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - The suite knows the contract alone; its model shares no code with any back-end.

@@ -1,4 +1,5 @@
 // Package apptest is a process of an app that works over workpulling.app.v1, for tests and measurements.
+// This package is plumbing; most programs need only the packages workpulling and client.
 package apptest
 
 import (

@@ -2,6 +2,7 @@
 // It is run twice: offline with the API server's own validation code by the unit
 // tests of the API package, and against a real API server by the integration
 // suite.
+// This package is plumbing for Workpulling's own tests.
 //
 // Invariants:
 //

@@ -1,4 +1,5 @@
 // Package audit counts what was asked of an API server in the API server's own log.
+// This package is plumbing for Workpulling's own tests.
 //
 // Invariants:
 //

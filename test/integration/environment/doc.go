@@ -1,5 +1,6 @@
 // Package environment gives a test suite a real Kubernetes API with the CRDs of
 // Workpulling installed.
+// This package is plumbing for Workpulling's own tests.
 //
 // Where it comes from, in this order: the cluster of WORKPULLING_TEST_KUBECONFIG, the
 // binaries of KUBEBUILDER_ASSETS, or a control plane of its own (etcd, API server and

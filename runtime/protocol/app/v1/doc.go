@@ -1,4 +1,5 @@
 // Package appv1 is the API between a worker's app and its sidecar: what `make proto` makes of app.proto, with nothing by hand but this.
+// This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:
 //   - It is older than the apps that use it: a field's number and meaning never change within version 1, and a removed number is reserved.
