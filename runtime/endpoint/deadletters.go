@@ -67,7 +67,9 @@ func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) 
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			d.queue.tasks.beforeEnd(ctx, ref)
-			err := d.queue.Drop(ctx, epoch, ref, audit)
+			err := d.queue.tasks.write(ctx, epoch, []queue.JobRef{ref}, func(ctx context.Context) error {
+				return d.queue.Drop(ctx, epoch, ref, audit)
+			})
 			d.queue.batches.Dropped(ref, err)
 			return err
 		})

@@ -27,6 +27,7 @@ func (q *flowQueue) setLoaded(epoch queue.Epoch, capabilities protocol.Capabilit
 	q.capabilities.Store(uint32(capabilities)) // first, because readers check the epoch
 	q.epoch.Store(uint64(epoch))
 	q.batches.CheckAll()
+	q.tasks.summaries.ForgetUnwritten()
 }
 
 func (q *flowQueue) currentEpoch() queue.Epoch { return queue.Epoch(q.epoch.Load()) }
@@ -61,8 +62,12 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobSta
 
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	batch.Accepts = withoutOccurrences(batch.Accepts)
-	q.tasks.beforeWrite(ctx, &batch)
-	result, err := q.Apply(ctx, epoch, batch)
+	ending := q.tasks.beforeWrite(ctx, &batch)
+	var result queue.Result
+	err := q.tasks.write(ctx, epoch, ending, func(ctx context.Context) (err error) {
+		result, err = q.Apply(ctx, epoch, batch)
+		return err
+	})
 	q.batches.Applied(&batch, err)
 	q.omittedResults.Add(uint64(result.OmittedResults))
 	if err != nil || len(result.Stores) != len(batch.Stores) { // the Controller reports a wrong count

@@ -191,7 +191,6 @@ func NewProducer(options ProducerOptions) *Producer {
 func (p *Producer) Run(ctx context.Context) error {
 	defer p.executor.end()
 	p.executor.running.Go(func() { p.queue.batches.Run(p.executor.base) })
-	defer p.queue.tasks.stop(ctx)
 	tasks, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -200,7 +199,6 @@ func (p *Producer) Run(ctx context.Context) error {
 	background.Go(func() { p.orphans.run(tasks) })
 	background.Go(func() { p.room.run(tasks) })
 	background.Go(func() { p.results.run(tasks) })
-	background.Go(func() { p.queue.tasks.run(tasks) })
 	if p.tracer != nil {
 		defer p.recordFailures()()
 	}

@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,20 +14,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-const (
-	// summaryDelay gathers summaries for one write. A killed producer loses those of this period.
-	summaryDelay = 100 * time.Millisecond
-	// summaryTimeout bounds how long types and summaries may hold up a write or a stop.
-	summaryTimeout = time.Second
-)
-
 // taskRecorder counts attempts by task, and keeps the summaries of finished jobs.
 type taskRecorder struct {
 	maintenance
 	summaries *summaries.Keeper
 	// durable is set if the flow has results or callbacks, which need stored summaries.
-	durable   atomic.Bool
-	unwritten chan struct{} // holds a token while summaries wait for a write
+	durable atomic.Bool
 
 	mu    sync.Mutex // guards all below
 	table *tasks.Table
@@ -35,13 +28,13 @@ type taskRecorder struct {
 }
 
 func newTaskRecorder(m maintenance) *taskRecorder {
-	return &taskRecorder{
-		maintenance: m, summaries: summaries.NewKeeper(m.queue), table: tasks.NewTable(m.clock.Now()), unwritten: make(chan struct{}, 1),
-	}
+	return &taskRecorder{maintenance: m, summaries: summaries.NewKeeper(m.queue), table: tasks.NewTable(m.clock.Now())}
 }
 
 func (r *taskRecorder) configure(config delivery.ControllerConfig) {
-	r.durable.Store(config.MaxResultBytes > 0 || config.Callbacks)
+	needed := config.MaxResultBytes > 0 || config.Callbacks
+	// Behind a user's wrapper that hides the metadata, no sweep could remove the summaries.
+	r.durable.Store(needed && r.queue.KeepsMetadata())
 }
 
 // record takes the attempts that have ended in one step of the Controller.
@@ -64,7 +57,7 @@ func (r *taskRecorder) record(attempts []tasks.Attempt, stored *ages) {
 // count needs the lock. storedAt is an estimate for a Memory queue, which forgets the exact time.
 func (r *taskRecorder) count(now time.Time, a *tasks.Attempt, storedAt summaries.Time) {
 	r.table.Add(now, a)
-	if a.Outcome != protocol.Confirmed {
+	if a.Outcome != protocol.Confirmed || a.TypeUnknown {
 		return
 	}
 	s := summaries.Summary{Seq: a.StoreSeq, ID: a.MessageID, Type: a.Type, Worker: a.Worker, StoredAt: storedAt, EndedAt: summaries.TimeOf(now)}
@@ -74,36 +67,52 @@ func (r *taskRecorder) count(now time.Time, a *tasks.Attempt, storedAt summaries
 	r.keep(s)
 }
 
-func (r *taskRecorder) keep(s summaries.Summary) {
-	durable := r.durable.Load()
-	r.summaries.Add(s, durable)
-	if durable {
-		r.requestFlush()
+func (r *taskRecorder) keep(s summaries.Summary) { r.summaries.Add(s, r.durable.Load()) }
+
+// write calls end, and stores the summaries of the jobs that it ends if the flow needs them.
+func (r *taskRecorder) write(ctx context.Context, epoch queue.Epoch, ending []queue.JobRef, end func(context.Context) error) error {
+	if len(ending) == 0 || !r.durable.Load() {
+		return end(ctx)
 	}
+	return r.summaries.Write(ctx, epoch, ending, end)
 }
 
-func (r *taskRecorder) requestFlush() {
-	select {
-	case r.unwritten <- struct{}{}:
-	default:
-	}
-}
-
-// beforeWrite reads the types that the Controller does not know, while the queue still has them.
-func (r *taskRecorder) beforeWrite(ctx context.Context, batch *queue.Batch) {
-	var cancelled []queue.JobRef
+// beforeWrite reads the types that the Controller does not know, while the queue still has them. It
+// returns the jobs whose summaries are to be stored with the batch.
+func (r *taskRecorder) beforeWrite(ctx context.Context, batch *queue.Batch) (ending []queue.JobRef) {
+	r.countUntyped(ctx)
 	for _, c := range batch.Cancels {
 		if c.Final {
-			cancelled = append(cancelled, c.JobRef)
+			ending = append(ending, c.JobRef)
 		}
 	}
-	r.beforeEnd(ctx, cancelled...)
+	if !r.durable.Load() {
+		r.beforeEnd(ctx, ending...)
+		return nil
+	}
+	for i := range batch.Stores {
+		if s := &batch.Stores[i]; s.Replaces != nil { // a dead letter's callback may still be pending
+			ending = append(ending, queue.JobRef{MessageID: s.Job.MessageID, StoreSeq: s.Replaces.StoreSeq})
+		}
+	}
+	unknown := slices.Clone(ending)
+	for _, ref := range batch.Confirms {
+		if r.summaries.InMemory(ref).ID == "" {
+			unknown = append(unknown, ref)
+		}
+	}
+	r.beforeEnd(ctx, unknown...)
+	return append(ending, batch.Confirms...)
+}
 
+func (r *taskRecorder) countUntyped(ctx context.Context) {
 	r.mu.Lock()
 	attempts := r.untyped
 	r.untyped = nil
 	r.mu.Unlock()
-	for i, name := range r.readTypes(ctx, mapped(attempts, func(a tasks.Attempt) queue.JobRef { return a.JobRef })) {
+	types, ok := r.readTypes(ctx, mapped(attempts, func(a tasks.Attempt) queue.JobRef { return a.JobRef }))
+	for i, name := range types {
+		attempts[i].TypeUnknown = !ok // it then gets no summary here, so each try of its write reads again
 		attempts[i].Type = tasks.Clip(name)
 		r.mu.Lock()
 		r.count(r.clock.Now(), &attempts[i], 0)
@@ -113,7 +122,8 @@ func (r *taskRecorder) beforeWrite(ctx context.Context, batch *queue.Batch) {
 
 // beforeEnd makes summaries of jobs that are about to end without an attempt.
 func (r *taskRecorder) beforeEnd(ctx context.Context, refs ...queue.JobRef) {
-	for i, name := range r.readTypes(ctx, refs) {
+	types, _ := r.readTypes(ctx, refs)
+	for i, name := range types {
 		if name != "" { // it is empty too if this is the repeat of a write that has ended the job
 			r.keep(summaries.Summary{Seq: refs[i].StoreSeq, ID: refs[i].MessageID, Type: tasks.Clip(name), EndedAt: summaries.TimeOf(r.clock.Now())})
 		}
@@ -121,17 +131,17 @@ func (r *taskRecorder) beforeEnd(ctx context.Context, refs ...queue.JobRef) {
 }
 
 // readTypes returns empty types if the queue does not answer, because a write must not fail for them.
-func (r *taskRecorder) readTypes(ctx context.Context, refs []queue.JobRef) []string {
+func (r *taskRecorder) readTypes(ctx context.Context, refs []queue.JobRef) (_ []string, ok bool) {
 	if len(refs) == 0 {
-		return nil
+		return nil, true
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(summaryTimeout, r.queue.Timeout()/4))
+	ctx, cancel := context.WithTimeout(ctx, min(summaries.Timeout, r.queue.Timeout()/4))
 	defer cancel()
 	types, err := r.queue.ReadTypes(ctx, sequences(refs))
 	if err != nil {
-		return make([]string, len(refs))
+		return make([]string, len(refs)), false
 	}
-	return types
+	return types, true
 }
 
 func (r *taskRecorder) report(config delivery.ControllerConfig) tasks.Report {
@@ -139,38 +149,6 @@ func (r *taskRecorder) report(config delivery.ControllerConfig) tasks.Report {
 	defer r.mu.Unlock()
 	limitsKeys := config.StrictKeys || config.KeyConcurrency > 0 || config.KeyMaxJobs > 0
 	return r.table.Report(!config.KeyByType && !limitsKeys)
-}
-
-// run stores summaries until ctx ends.
-func (r *taskRecorder) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-r.unwritten:
-		}
-		if sleep(ctx, r.clock, summaryDelay) && !r.flush(ctx) {
-			sleep(ctx, r.clock, r.interval)
-		}
-	}
-}
-
-// stop stores the last summaries, after run has returned.
-func (r *taskRecorder) stop(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), summaryTimeout)
-	defer cancel()
-	r.flush(ctx)
-}
-
-func (r *taskRecorder) flush(ctx context.Context) (ok bool) {
-	more, err := r.summaries.Flush(ctx, r.queue.currentEpoch(), r.clock.Now())
-	if more {
-		r.requestFlush()
-	}
-	if err != nil {
-		r.log.V(1).Info("storing the summaries of jobs failed", "cause", err.Error())
-	}
-	return err == nil
 }
 
 func sequences(refs []queue.JobRef) []int64 {

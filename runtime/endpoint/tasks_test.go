@@ -3,6 +3,7 @@ package endpoint_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,6 +73,14 @@ func (f taskFlow) store(id string, headers ...string) queue.JobRef {
 	return queue.JobRef{MessageID: id, StoreSeq: receipt.StoreSeq}
 }
 
+func (f taskFlow) replaceDeadLetter(ref queue.JobRef) {
+	job := jobNamed(ref.MessageID)
+	replaces := &protocol.Replacement{StoreSeq: ref.StoreSeq, Status: queue.StatusDeadLettered}
+	answer := f.producer.SubmitBatch(f.t.Context(), []endpoint.Submission{{Job: job, Digest: endpoint.Digest(job), Replaces: replaces}})[0]
+	f.must(answer.Err)
+	answer.Receipt.Acknowledge()
+}
+
 // wantListed compares the id, type and key of the jobs on all pages.
 func (f taskFlow) wantListed(q endpoint.JobQuery, want ...string) {
 	f.t.Helper()
@@ -133,30 +142,75 @@ func TestAJobIsListedAsLongAsItsResultIsKept(t *testing.T) {
 	})
 }
 
+// oneCommitQueue loses every summary that has a write of its own, as a kill could.
+type oneCommitQueue struct{ *memory.Queue }
+
+func (q oneCommitQueue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
+	removals := slices.DeleteFunc(slices.Clone(changes), func(m queue.Metadata) bool { return len(m.Value) > 0 })
+	return q.Queue.WriteMetadata(ctx, epoch, removals, callbacks)
+}
+
+// usersQueue does not see the summaries in the context of a write.
+type usersQueue struct{ *memory.Queue }
+
+func (q usersQueue) Apply(_ context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	return q.Queue.Apply(context.Background(), epoch, batch)
+}
+
+func (q usersQueue) Drop(_ context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
+	return q.Queue.Drop(context.Background(), epoch, ref, audit)
+}
+
 func TestPendingCallbacksKeepTheTypesOfTheirJobs(t *testing.T) {
-	testkit.Synctest(t, func(t *testing.T) {
-		f := startTaskFlow(t, func(o *endpoint.ProducerOptions) {
-			o.Config.Callbacks = true
-			o.HandOver = true
+	for name, wrap := range map[string]func(*memory.Queue) queue.WorkQueue{
+		"in the job's commit": func(q *memory.Queue) queue.WorkQueue { return oneCommitQueue{q} },
+		"in a user's queue":   func(q *memory.Queue) queue.WorkQueue { return usersQueue{q} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) { testTypesOfPendingCallbacks(t, wrap) })
 		})
-		refs := []queue.JobRef{f.store("dropped", "ce-type=bad"), f.store("cancelled", "ce-type=mail", "workpulling-delay=1h"), f.store("adopted", "ce-type=slow")}
-		f.store("spared", "ce-type=charge", "workpulling-delay=1h")
+	}
+}
+
+func testTypesOfPendingCallbacks(t *testing.T, wrap func(*memory.Queue) queue.WorkQueue) {
+	f := startTaskFlow(t, func(o *endpoint.ProducerOptions) {
+		o.Queue = wrap(o.Queue.(*memory.Queue))
+		o.Config.Callbacks = true
+		o.HandOver = true
+	})
+	refs := []queue.JobRef{
+		f.store("dropped", "ce-type=bad"), f.store("replaced", "ce-type=bad"), f.store("confirmed", "ce-type=quick"),
+		f.store("cancelled", "ce-type=mail", "workpulling-delay=1h"), f.store("adopted", "ce-type=slow"),
+	}
+	f.store("spared", "ce-type=charge", "workpulling-delay=1h")
+	<-time.After(time.Second)
+	f.must(f.producer.Drop(t.Context(), refs[0], "test"))
+	f.replaceDeadLetter(refs[1])
+	_, err := f.producer.CancelJobs(t.Context(), endpoint.JobQuery{Type: "mail"}, "test")
+	f.must(err)
+	for range 2 {
+		f.stop()
+		f.start(t)
+		<-time.After(taskRetention)
+	}
+	types, err := f.producer.JobTypes(t.Context(), refs)
+	if diff := cmp.Diff([]string{"bad", "bad", "quick", "mail", "slow"}, types); diff != "" {
+		t.Errorf("types, with the error %v (-want +got):\n%s", err, diff)
+	}
+	f.wantListed(endpoint.JobQuery{}, "spared charge")
+	f.must(f.producer.RemoveCallbacks(t.Context(), []int64{1, 2, 3, 4, 5, 6}))
+	<-time.After(taskWindow)
+	f.wantSummaries(0)
+}
+
+func TestAWrapperThatHidesMetadataGetsNoSummaries(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := startTaskFlow(t, func(o *endpoint.ProducerOptions) { o.Queue = struct{ queue.WorkQueue }{o.Queue} })
+		f.store("a", "ce-type=mail")
 		<-time.After(time.Second)
-		f.must(f.producer.Drop(t.Context(), refs[0], "test"))
-		_, err := f.producer.CancelJobs(t.Context(), endpoint.JobQuery{Type: "mail"}, "test")
-		f.must(err)
-		for range 2 {
-			f.stop()
-			f.start(t)
-			<-time.After(taskRetention)
+		if confirmed := f.stats(t).Confirmed; confirmed != 1 {
+			t.Errorf("%d jobs are confirmed, want 1", confirmed)
 		}
-		types, err := f.producer.JobTypes(t.Context(), refs)
-		if diff := cmp.Diff([]string{"bad", "mail", "slow"}, types); diff != "" {
-			t.Errorf("types, with the error %v (-want +got):\n%s", err, diff)
-		}
-		f.wantListed(endpoint.JobQuery{}, "spared charge")
-		f.must(f.producer.RemoveCallbacks(t.Context(), []int64{1, 2, 3}))
-		<-time.After(taskWindow)
 		f.wantSummaries(0)
 	})
 }

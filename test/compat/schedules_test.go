@@ -63,7 +63,7 @@ func TestSummariesAndSchedulesSurviveUpgradeAndRollback(t *testing.T) {
 		r.awaitLastStates("confirmed", "")
 		wantSummary := r.summary(finished)
 		g.Expect(wantSummary).To(gomega.And(gomega.HaveField("Type", "report"), gomega.HaveField("Worker", "orders-0")))
-		r.stop(os.Interrupt) // a kill may lose the latest summaries
+		r.stop(os.Interrupt) // 7f32ab11 may lose the latest summaries in a kill
 
 		r = flow.start(t, h.writer, 0)
 		r.awaitLastStates("confirmed", "")

@@ -3,8 +3,11 @@
 package crash
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -25,13 +28,14 @@ const (
 
 // TestJobFeaturesSurviveKills kills the active producer while jobs wait for their time, their key, a
 // retry from a checkpoint or the end of a cancellation. The callback is refused until after the last
-// kill, so every outcome has to survive in the queue.
+// kill, so every outcome and its job's type have to survive in the queue.
 func TestJobFeaturesSurviveKills(t *testing.T) {
 	for _, queue := range []string{"Local", "PostgreSQL"} {
 		t.Run(queue, func(t *testing.T) {
 			var receiver atomic.Pointer[prober.Load]
 			callbacks := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if load := receiver.Load(); load != nil {
+					checkCallbackType(t, r)
 					load.ReceiveCallback(w, r)
 				} else {
 					w.WriteHeader(http.StatusServiceUnavailable)
@@ -58,6 +62,17 @@ func TestJobFeaturesSurviveKills(t *testing.T) {
 			load.AwaitCallbacks(ctx)
 			judgeFeatures(ctx, t, bed, load)
 		})
+	}
+}
+
+// checkCallbackType leaves the request's body for the next reader, which refuses an incomplete one.
+func checkCallbackType(t *testing.T, r *http.Request) {
+	t.Helper()
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	var job struct{ ID, State, Type string }
+	if json.Unmarshal(body, &job) == nil && job.Type != "dev.workpulling.prober" {
+		t.Errorf("the callback of the %s job %s has the type %q", job.State, job.ID, job.Type)
 	}
 }
 

@@ -78,6 +78,12 @@ func (a *Adapter) Implements(capability protocol.Capabilities) bool {
 	return err == nil
 }
 
+// KeepsMetadata reports whether the back-end has the methods for metadata, which no capability announces.
+func (a *Adapter) KeepsMetadata() bool {
+	_, err := as[queue.MetadataKeeper](a)
+	return err == nil
+}
+
 // as returns the back-end as the interface T.
 func as[T any](a *Adapter) (q T, err error) {
 	backend, err := a.backend()

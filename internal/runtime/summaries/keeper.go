@@ -2,7 +2,6 @@ package summaries
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -13,18 +12,18 @@ import (
 )
 
 const (
+	// Timeout bounds how long an extra operation for types or summaries may hold up a write.
+	Timeout = time.Second
 	// recentJobs is how many summaries stay in memory, whether or not they are stored.
 	recentJobs = 4096
-	// maxUnwritten bounds the summaries that wait for a slow or full queue. Further ones are not stored.
+	// maxUnwritten bounds the summaries that wait for their jobs' commits. Further ones may keep only the type.
 	maxUnwritten = 20_000
-	// maxUnsettled is how long a summary waits for its job's end to become durable.
-	maxUnsettled = 10 * time.Minute
 	// page is how many summaries one operation of the queue handles.
 	page = 500
 )
 
-// Keeper holds the summaries of one flow. It is safe for concurrent use, except that Flush and Sweep
-// each need a single caller.
+// Keeper holds the summaries of one flow. It is safe for concurrent use, except that Sweep needs
+// a single caller.
 type Keeper struct {
 	queue store.Store
 
@@ -41,7 +40,7 @@ func NewKeeper(q store.Store) *Keeper {
 	return &Keeper{queue: q, recent: make([]Summary, recentJobs), unwritten: map[int64]Summary{}}
 }
 
-// Add remembers a job that is about to end. If durable is set, a Flush stores the summary.
+// Add remembers a job that is about to end. If durable is set, the summary stays until Write stores it.
 func (k *Keeper) Add(s Summary, durable bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -51,56 +50,54 @@ func (k *Keeper) Add(s Summary, durable bool) {
 	}
 }
 
-// Flush stores the summaries of the jobs that have ended, and reports whether others are left.
-func (k *Keeper) Flush(ctx context.Context, epoch queue.Epoch, now time.Time) (more bool, _ error) {
+// ForgetUnwritten is for a new load of the queue, after which earlier writes are not repeated.
+func (k *Keeper) ForgetUnwritten() {
 	k.mu.Lock()
-	seqs := slices.Collect(maps.Keys(k.unwritten))
-	k.mu.Unlock()
-	slices.Sort(seqs)
-	for part := range slices.Chunk(seqs, page) {
-		done, err := k.write(ctx, epoch, now, part)
-		if errors.Is(err, errors.ErrUnsupported) {
-			done = part
-		} else if err != nil {
-			return true, err
-		}
-		more = more || len(done) < len(part)
-		k.mu.Lock()
-		for _, seq := range done {
-			delete(k.unwritten, seq)
-		}
-		k.written += len(done)
-		k.mu.Unlock()
-	}
-	return more, nil
+	defer k.mu.Unlock()
+	clear(k.unwritten)
 }
 
-// write returns the sequences that need no further write.
-func (k *Keeper) write(ctx context.Context, epoch queue.Epoch, now time.Time, seqs []int64) (done []int64, _ error) {
-	infos, err := k.queue.DescribeJobs(ctx, seqs)
-	if err != nil {
-		return nil, err
+// Write calls end, which ends the jobs in the queue, and has their summaries stored with that write.
+// It returns only the error of end.
+func (k *Keeper) Write(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, end func(context.Context) error) error {
+	found := make([]Summary, 0, len(refs))
+	for _, ref := range refs {
+		if s := k.InMemory(ref); s.ID != "" {
+			found = append(found, s)
+		}
 	}
+	offering, commit := With(ctx, found)
+	if err := end(offering); err != nil {
+		return err
+	}
+	if !commit.taken.Load() {
+		k.writeAfter(ctx, epoch, commit)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, ref := range refs {
+		delete(k.unwritten, ref.StoreSeq)
+	}
+	k.written += len(found)
+	return nil
+}
+
+// writeAfter makes a second write to a user's own queue, which cannot take a Commit. An error drops the summaries.
+func (k *Keeper) writeAfter(ctx context.Context, epoch queue.Epoch, commit *Commit) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	seqs := slices.Sorted(maps.Keys(commit.bySeq))
+	infos, _ := k.queue.DescribeJobs(ctx, seqs)
 	var changes []queue.Metadata
-	for i, seq := range seqs {
-		k.mu.Lock()
-		s := k.unwritten[seq]
-		k.mu.Unlock()
-		info := &infos[i]
-		if info.JobRef == s.Ref() { // otherwise a very short deduplication window has passed
-			s.addInfo(info)
-		}
+	for i, info := range infos {
 		if Settled(info.Status) {
-			changes = append(changes, s.encode())
-		} else if now.Sub(s.EndedAt.Time()) < maxUnsettled {
-			continue
+			info.StoreSeq = seqs[i] // the queue may have forgotten the job
+			changes = commit.Append(changes, info.Row)
 		}
-		done = append(done, seq)
 	}
-	if len(changes) == 0 {
-		return done, nil
+	if len(changes) > 0 {
+		_ = k.queue.WriteMetadata(ctx, epoch, changes, nil)
 	}
-	return done, k.queue.WriteMetadata(ctx, epoch, changes, nil)
 }
 
 // Settled reports whether the queue has dropped the headers of a job with that status.

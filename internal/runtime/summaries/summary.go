@@ -3,10 +3,10 @@
 // metadata, which earlier releases ignore.
 //
 // Invariants:
-//   - No job waits for its summary, which is written shortly after the job's end. Any summary can
-//     therefore be missing.
-//   - A summary is stored only after its job has ended. It is stale once the job has neither a result
-//     nor a pending callback, and a sweep then removes it.
+//   - The built-in queues store a summary in the commit that ends its job. A full queue drops the
+//     summary and not the outcome, so any summary can be missing.
+//   - A summary is stale once its job has neither a result nor a pending callback, and a sweep then
+//     removes it.
 //   - Memory use does not depend on the number of stored summaries.
 package summaries
 
@@ -66,13 +66,13 @@ func (s *Summary) Info() queue.JobInfo {
 	}}
 }
 
-func (s *Summary) addInfo(info *queue.JobInfo) {
-	s.Key = info.Schedule.Key
-	s.Priority = info.Schedule.Priority
-	s.Attempts = info.Attempts
-	s.PayloadBytes = info.PayloadBytes
-	if !info.StoredAt.IsZero() {
-		s.StoredAt = TimeOf(info.StoredAt)
+func (s *Summary) addRow(row *queue.Row) {
+	s.Key = row.Schedule.Key
+	s.Priority = row.Schedule.Priority
+	s.Attempts = row.Attempts
+	s.PayloadBytes = row.PayloadBytes
+	if !row.StoredAt.IsZero() {
+		s.StoredAt = TimeOf(row.StoredAt)
 	}
 }
 

@@ -2,15 +2,27 @@ package local
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// Apply implements queue.WorkQueue. It encodes the jobs first, so that the commit does not use the
-// caller's memory.
+// Apply implements queue.WorkQueue.
 func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	commit := summaries.Take(ctx)
+	result, err := q.apply(ctx, epoch, batch, commit)
+	if commit != nil && outOfSpace(err) && !errors.Is(err, queue.ErrFull) {
+		// Summaries can make a write too large for the journal, and it then needs more free pages.
+		return q.apply(ctx, epoch, batch, nil)
+	}
+	return result, err
+}
+
+// apply encodes the jobs first, so that the commit does not use the caller's memory.
+func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch, commit *summaries.Commit) (queue.Result, error) {
 	checked, err := ledger.Check(batch)
 	if err != nil {
 		return queue.Result{}, err
@@ -41,6 +53,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			}
 			d.apply(change, job)
 		}
+		d.addSummaries(ledger.Summaries(commit, plan.Changes...))
 		if workers := checked.Workers(); workers != nil {
 			d.putWorkers(workers)
 		}
@@ -93,6 +106,7 @@ func (q *Queue) applyAudited(
 		line := queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)}
 		if err = d.applyAttachments(&ledger.Plan{Changes: []ledger.Change{change}, Audit: []queue.AuditLine{line}}); err == nil {
 			d.apply(&change, nil)
+			d.addSummaries(ledger.Summaries(summaries.Take(ctx), change))
 		}
 		return err
 	})

@@ -13,6 +13,7 @@ import (
 
 	"k8s.io/utils/third_party/forked/golang/btree"
 
+	"github.com/workpulling/workpulling/internal/runtime/summaries"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -156,6 +157,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			q.put(change, job)
 		}
 		q.keepOutputs(&plan)
+		q.putMetadata(ledger.Summaries(summaries.Take(ctx), plan.Changes...))
 		if workers := checked.Workers(); workers != nil {
 			q.workers = workers
 		}
@@ -229,6 +231,7 @@ func (q *Queue) applyAudited(ctx context.Context, epoch queue.Epoch, action, tex
 			return err
 		}
 		q.put(&change, nil)
+		q.putMetadata(ledger.Summaries(summaries.Take(ctx), change))
 		q.audit.add(queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)})
 		return nil
 	})

@@ -58,16 +58,20 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 		return err
 	}
 	return q.write(ctx, epoch, func(time.Time) error {
-		for _, c := range changes {
-			if len(c.Value) == 0 {
-				q.metadata.Delete(metadataKey(c.Key))
-			} else {
-				q.metadata.ReplaceOrInsert(metadata{c.Key + string(c.Value), len(c.Key)})
-			}
-		}
+		q.putMetadata(changes)
 		for _, c := range callbacks {
 			q.callbacks.add(c)
 		}
 		return nil
 	})
+}
+
+func (q *Queue) putMetadata(changes []queue.Metadata) {
+	for _, c := range changes {
+		if len(c.Value) == 0 {
+			q.metadata.Delete(metadataKey(c.Key))
+		} else {
+			q.metadata.ReplaceOrInsert(metadata{c.Key + string(c.Value), len(c.Key)})
+		}
+	}
 }

@@ -45,6 +45,21 @@ func sealMetadata(changes []queue.Metadata) (sealed map[string][]byte, bytes int
 	return sealed, bytes
 }
 
+func (t *transaction) addMetadata(sealed map[string][]byte) {
+	if t.metadata == nil {
+		t.metadata = make(map[string][]byte, len(sealed))
+	}
+	maps.Copy(t.metadata, sealed)
+}
+
+// addSummaries drops them if the schema lacks their table.
+func (t *transaction) addSummaries(summaries []queue.Metadata) {
+	if len(summaries) > 0 && t.q.metadata.present.Load() {
+		sealed, _ := sealMetadata(summaries)
+		t.addMetadata(sealed)
+	}
+}
+
 // scanMetadata reads a key and its value, which is nil if it is absent or damaged.
 func scanMetadata(row pgx.CollectableRow) (queue.Metadata, error) {
 	var key, sealed []byte
@@ -119,10 +134,7 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 	sealed, bytes := sealMetadata(changes)
 	plan := ledger.Plan{Callbacks: slices.Clone(callbacks), Extended: len(callbacks) > 0}
 	do := func(t *transaction, _ time.Time) error {
-		if t.metadata == nil {
-			t.metadata = make(map[string][]byte, len(sealed))
-		}
-		maps.Copy(t.metadata, sealed)
+		t.addMetadata(sealed)
 		t.addPlan(&plan)
 		return nil
 	}

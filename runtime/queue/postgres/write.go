@@ -6,16 +6,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// Apply implements queue.WorkQueue. On a full disk it gives up history and then the bodies of results,
-// so that jobs can still finish. The caller gives up new jobs and checkpoints first.
+// Apply implements queue.WorkQueue. On a full disk it gives up history, summaries and then the bodies
+// of results, so that jobs can still finish. The caller gives up new jobs and checkpoints first.
 func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	commit := summaries.Take(ctx)
 	omitted := 0
 	for {
-		result, err := q.apply(ctx, epoch, batch)
+		result, err := q.apply(ctx, epoch, batch, commit)
 		if err == nil {
 			result.OmittedResults = omitted
 		}
@@ -27,6 +29,8 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			return result, err
 		case len(batch.History) > 0:
 			batch.History = nil
+		case commit != nil:
+			commit = nil
 		case slices.ContainsFunc(batch.Results, func(r queue.JobResult) bool { return len(r.Body) > 0 }):
 			batch.Results, omitted = withoutBodies(batch.Results)
 		default:
@@ -47,7 +51,7 @@ func withoutBodies(results []queue.JobResult) (_ []queue.JobResult, omitted int)
 }
 
 // apply copies the jobs before it queues the write, so that the transaction owns their bytes.
-func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch, commit *summaries.Commit) (queue.Result, error) {
 	checked, err := ledger.Check(batch)
 	if err != nil {
 		return queue.Result{}, err
@@ -76,6 +80,7 @@ func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			t.put(change, b)
 		}
 		t.addPlan(&plan)
+		t.addSummaries(ledger.Summaries(commit, plan.Changes...))
 		if workers := checked.Workers(); workers != nil {
 			t.workers = workers
 		}
@@ -145,16 +150,24 @@ func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.J
 func (q *Queue) applyAudited(
 	ctx context.Context, epoch queue.Epoch, ref queue.JobRef, action, text string, plan func(ledger.View, time.Time) (ledger.Change, error),
 ) (ledger.Change, error) {
+	commit := summaries.Take(ctx)
 	var change ledger.Change
 	do := func(t *transaction, now time.Time) (err error) {
 		if change, err = plan(t.view, now); err != nil {
 			return err
 		}
 		t.put(change, body{})
+		t.addSummaries(ledger.Summaries(commit, change))
 		t.addAudit(queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)})
 		return nil
 	}
-	if err := q.write(&operation{Ctx: ctx, Epoch: epoch, Body: operationBody{ids: []string{ref.MessageID}, do: do}}); err != nil {
+	work := operationBody{ids: []string{ref.MessageID}, do: do}
+	err := q.write(&operation{Ctx: ctx, Epoch: epoch, Body: work})
+	if commit != nil && sqlState(err) == diskFull {
+		commit = nil
+		err = q.write(&operation{Ctx: ctx, Epoch: epoch, Body: work})
+	}
+	if err != nil {
 		return ledger.Change{}, err
 	}
 	return change, nil
