@@ -126,8 +126,9 @@ func (q *Queue) newDraft() (d *draft, done func()) {
 
 // A group's buffers are reused for the next group up to these sizes.
 const (
-	maxReusedRows  = 4096
-	maxReusedBytes = 4 << 20
+	maxReusedRows = 4096
+	// maxReusedBytes covers most groups of large payloads, which would otherwise each allocate a record.
+	maxReusedBytes = 16 << 20
 )
 
 func (q *Queue) reuseBuffers(rows []row, record []byte) {

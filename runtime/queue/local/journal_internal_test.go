@@ -289,3 +289,14 @@ func TestALargeRecordIsNotCopiedAsItGrows(t *testing.T) {
 		t.Errorf("the record took %v allocations", n)
 	}
 }
+
+func TestALargeRecordIsReusedIfMemoryAllows(t *testing.T) {
+	record := make([]byte, 0, 64*100<<10)
+	for memory, want := range map[int64]bool{64 << 20: true, 16 << 20: false} {
+		q := &Queue{memory: memory}
+		q.reuseBuffers(nil, record)
+		if got := q.recordBuffer != nil; got != want {
+			t.Errorf("with %d bytes of memory, reused is %t, want %t", memory, got, want)
+		}
+	}
+}
