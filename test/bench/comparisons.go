@@ -31,7 +31,6 @@ func comparisons() (all []report.Comparison) {
 	flood("direct-memory-keys", "direct-memory")
 	flood("direct-local-keys", "direct-local")
 	flood("direct-local-headers", "direct-local")
-	flood("sidecars-http-local", "relay-http-durable")
 	flood("sidecars-http-local", "post-only")
 	// A source can be no faster than the slower of its two references.
 	for _, broker := range []string{"rabbitmq-quorum", "jetstream-file", "outbox"} {
@@ -44,10 +43,6 @@ func comparisons() (all []report.Comparison) {
 	}
 	pace("sidecars-http-local", "rabbitmq-quorum")
 	pace("direct-memory", "jetstream-memory")
-	pace("sidecars-grpc-memory", "relay-hops")
-	pace("sidecars-grpc-local", "relay-hops-durable")
-	pace("sidecars-http-memory", "relay-http")
-	pace("sidecars-http-local", "relay-http-durable")
 	serial("direct-local", "jetstream-file-always")
 	serial("direct-local", "river")
 	return all

@@ -1,4 +1,4 @@
-// Command bench measures this project, its peers and their bounds on one machine in one run, and prints a table with ratios. It is a module
+// Command bench measures this project and its peers on one machine in one run, and prints a table with ratios. It is a module
 // of its own, so that no peer becomes a dependency of the product.
 //
 //	go run . -list                                    the rows

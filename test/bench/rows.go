@@ -34,7 +34,7 @@ var rivals = []struct{ ours, peer string }{
 }
 
 // breadth are the systems that are also measured with other sizes and numbers of workers.
-var breadth = []string{"inprocess-memory", "direct-memory", "direct-local", "sidecars-grpc-memory", "sidecars-http-local", "jetstream-memory", "relay", "relay-hops"}
+var breadth = []string{"inprocess-memory", "direct-memory", "direct-local", "sidecars-grpc-memory", "sidecars-http-local", "jetstream-memory"}
 
 // largeRivals are the pairs that are also compared with large jobs.
 var largeRivals = []struct{ ours, peer string }{
@@ -54,7 +54,7 @@ var unbounded = []string{"direct-memory", "direct-local", "direct-postgres", "di
 var (
 	paced = []string{
 		"direct-memory", "direct-memory-plain", "direct-local", "sidecars-grpc-memory", "sidecars-grpc-local", "sidecars-http-memory", "sidecars-http-local",
-		"jetstream-memory", "jetstream-file", "rabbitmq-quorum", "relay", "relay-durable", "relay-hops", "relay-hops-durable", "relay-http", "relay-http-durable",
+		"jetstream-memory", "jetstream-file", "rabbitmq-quorum",
 	}
 	single = []string{"direct-local", "jetstream-file-always", "river"}
 )

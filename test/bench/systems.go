@@ -2,7 +2,6 @@ package main
 
 import (
 	"github.com/workpulling/workpulling"
-	"github.com/workpulling/workpulling/test/bench/internal/bounds"
 	"github.com/workpulling/workpulling/test/bench/internal/ours"
 	"github.com/workpulling/workpulling/test/bench/internal/peers"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
@@ -42,12 +41,6 @@ func systems() []trial.System {
 		&peers.River{},
 		&peers.River{Standby: true},
 		&peers.Asynq{},
-		&bounds.Relay{},
-		&bounds.Relay{Durable: true},
-		&bounds.Relay{Hops: true},
-		&bounds.Relay{Hops: true, Durable: true},
-		&bounds.HTTPRelay{},
-		&bounds.HTTPRelay{Durable: true},
-		&bounds.PostOnly{},
+		&peers.PostOnly{},
 	}
 }

@@ -1,12 +1,14 @@
-package bounds
+package peers
 
 import (
 	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strconv"
 
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
@@ -14,7 +16,10 @@ import (
 
 // PostOnly has no queue: the producing app posts each job to a worker's net/http server. It shows
 // the most that any system with one request for each job can reach.
-type PostOnly struct{ HTTPRelay }
+type PostOnly struct{}
+
+// httpRequests is how many requests of one worker are under way at once, as with the sidecars.
+const httpRequests = 16
 
 // Name implements trial.System.
 func (*PostOnly) Name() string { return "post-only" }
@@ -28,6 +33,27 @@ func (*PostOnly) Settings() string {
 // Processes implements trial.System.
 func (*PostOnly) Processes(s *trial.Stage) []trial.Process {
 	return append(trial.Workers(s), trial.Process{Name: "producer", Produces: true})
+}
+
+// Available implements trial.System.
+func (*PostOnly) Available() error { return nil }
+
+// Serve implements trial.System. No process of this system serves.
+func (*PostOnly) Serve(context.Context, *trial.Stage, string) (func() error, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// Consume implements trial.System.
+func (*PostOnly) Consume(_ context.Context, s *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			w.WriteHeader(http.StatusBadRequest)
+			return
+		}
+		handle(body)
+	}))
+	return app.Config.Close, s.Tell(fmt.Sprintf("app-%d", worker), app.Listener.Addr().String())
 }
 
 // Produce implements trial.System.
