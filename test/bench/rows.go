@@ -25,6 +25,7 @@ var rivals = []struct{ ours, peer string }{
 	{"sidecars-http-local", "rabbitmq-quorum"},
 	{"sidecars-grpc-local", "rabbitmq-quorum"},
 	{"sidecars-tasks-local", "rabbitmq-quorum"},
+	{"sidecars-tasks-postgres", "river-outputs"},
 	{"sidecars-grpc-memory", "jetstream-memory"},
 	{"direct-local", "jetstream-file"},
 	{"direct-memory", "jetstream-memory"},

@@ -25,6 +25,7 @@ func systems() []trial.System {
 		&ours.Sidecars{Backend: ours.Memory, Streams: true},
 		&ours.Sidecars{Backend: ours.Local, Streams: true},
 		&ours.Sidecars{Backend: ours.Local, Streams: true, Tasks: true},
+		&ours.Sidecars{Backend: ours.PostgreSQL, Streams: true, Tasks: true},
 		&ours.Sidecars{Backend: ours.Standby, Streams: true},
 		&ours.Sidecars{Backend: ours.Memory},
 		&ours.Sidecars{Backend: ours.Local},
@@ -40,6 +41,7 @@ func systems() []trial.System {
 		&peers.Outbox{},
 		&peers.River{},
 		&peers.River{Standby: true},
+		&peers.River{Outputs: true},
 		&peers.Asynq{},
 		&peers.PostOnly{},
 	}

@@ -124,7 +124,8 @@ func (p *produceStream) send(jobs []trial.Job, call *submitCall) (n int, err err
 	for i := range produced {
 		job := workpulling.Job{ID: jobs[i].ID(), Payload: jobs[i].Payload}
 		if p.tasks {
-			job, _ = benchTask.WithID(job.ID).Job(taskInput{job.Payload}) // JSON holds any bytes
+			task := tasks[jobs[i].Number%uint64(len(tasks))]
+			job, _ = task.WithID(job.ID).Job(taskInput{job.Payload}) // JSON holds any bytes
 		}
 		p.used++
 		p.open[p.used] = call

@@ -22,6 +22,8 @@ const deduplication = 600 * time.Second
 
 const flowUID = "bench"
 
+func (b Backend) needsDatabase() bool { return b == PostgreSQL || b == Standby }
+
 func (b Backend) settings() string {
 	switch b {
 	case Local:

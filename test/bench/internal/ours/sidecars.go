@@ -30,7 +30,8 @@ import (
 // Sidecars is a producing app and a worker app, each beside its sidecar. The hop between the sidecars is gRPC with TLS.
 type Sidecars struct {
 	Backend Backend
-	// Streams says that the apps speak gRPC with their sidecars; otherwise they speak HTTP. With Tasks, those jobs are typed tasks.
+	// Streams says that the apps speak gRPC with their sidecars; otherwise they speak HTTP. With Tasks, those jobs are typed tasks,
+	// and the flow is that of `workpulling init --tasks`.
 	Streams, Tasks bool
 	// Remote says that the producing app is in another pod, and sends each job in its own request.
 	Remote  bool
@@ -70,7 +71,7 @@ func (s *Sidecars) Settings() string {
 			produceStreams, streamCredits)
 	}
 	if s.Tasks {
-		ends += " with a typed task, whose JSON holds the payload in Base64"
+		ends += " with five typed tasks, whose JSON holds the payload in Base64; results, keys and retries as in `init --tasks`"
 	}
 	return "apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; " +
 		ends + "; " + s.Backend.settings()
@@ -78,7 +79,7 @@ func (s *Sidecars) Settings() string {
 
 // Available implements trial.System.
 func (s *Sidecars) Available() error {
-	if s.Backend == Standby {
+	if s.Backend.needsDatabase() {
 		return postgresserver.Available()
 	}
 	return nil
@@ -88,7 +89,7 @@ func (s *Sidecars) Available() error {
 func (s *Sidecars) Processes(stage *trial.Stage) []trial.Process {
 	sidecars, apps := trial.Process{Name: "worker-sidecar", Serve: []string{"workers"}}, trial.Workers(stage)
 	var processes []trial.Process
-	if s.Backend == Standby {
+	if s.Backend.needsDatabase() {
 		processes = append(processes, trial.Process{Name: "database", Serve: []string{"database"}})
 	}
 	processes = append(processes, trial.Process{Name: "producer-sidecar", Serve: []string{"producer"}})
@@ -110,6 +111,9 @@ const (
 
 // Serve implements trial.System.
 func (s *Sidecars) Serve(ctx context.Context, stage *trial.Stage, role string) (func() error, error) {
+	if role == "database" && s.Backend == PostgreSQL {
+		return postgresserver.Serve(ctx, stage, toldDatabase)
+	}
 	if role == "database" {
 		return postgresserver.ServeWithStandby(ctx, stage, toldDatabase)
 	}
@@ -214,7 +218,7 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 		})
 	})
 	err = answers(at[0], "readyz")
-	if err == nil && s.Backend == Standby { // it is ready while it still stands by
+	if err == nil && s.Backend.needsDatabase() { // it is ready while it still stands by
 		err = answersWith(at[1], "metrics", "\nworkpulling_flow_member_active 1")
 	}
 	if err != nil {
@@ -223,16 +227,25 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 	return stop, errors.Join(stage.Tell(toldIntake, at[3]), stage.Tell(toldAddress, at[2]))
 }
 
-// flow is the document of a flow with all defaults.
+// flow is the document of a flow with all defaults, or with the settings of an app with tasks.
 func (s *Sidecars) flow() runtimeconfig.Producer {
-	queueType := map[Backend]string{Memory: "Memory", Local: "Local", Standby: "PostgreSQL"}[s.Backend]
-	return runtimeconfig.Producer{
+	queueType := map[Backend]string{Memory: "Memory", Local: "Local", PostgreSQL: "PostgreSQL", Standby: "PostgreSQL"}[s.Backend]
+	flow := runtimeconfig.Producer{
 		Replicas: 1, QueueKey: toldDatabase, // what is told is a file in QueueDir
 
 		Namespace: namespace, Flow: flowName, FlowUID: flowUID, QueueType: queueType, Intake: runtimeconfig.IntakeOpen,
 		BacklogMaxJobs: 1_000_000, BacklogMaxBytes: 1 << 30, DeduplicationSec: int64(deduplication / time.Second), MaxAttempts: 20, Sources: s.sources,
 		OperatorAddress: "127.0.0.1:9", OperatorHost: "operator", // nobody is there, and nothing needs it
 	}
+	if s.Tasks {
+		flow.DeduplicationSec = 86400
+		flow.ResultRetentionSec = 86400
+		flow.ResultsMaxBytes = 128 << 20
+		flow.MaxAttempts = 150
+		flow.BackoffMaxMS = 900_000
+		flow.KeyByType = true
+	}
+	return flow
 }
 
 func (s *Sidecars) serveWorker(ctx context.Context, stage *trial.Stage, number int) (func() error, error) {

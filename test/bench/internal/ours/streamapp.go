@@ -10,10 +10,19 @@ import (
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
 
-// taskInput carries a job's payload, which is not JSON, to benchTask in Base64.
+// taskInput carries a job's payload, which is not JSON, to a task in Base64.
 type taskInput struct{ Payload []byte }
 
-var benchTask = workpulling.NewTask[taskInput, struct{}]("bench", nil)
+type taskOutput struct{ Bytes int }
+
+// tasks get the jobs in turn.
+var tasks = []workpulling.Task[taskInput, taskOutput]{
+	workpulling.NewTask[taskInput, taskOutput]("send", nil),
+	workpulling.NewTask[taskInput, taskOutput]("export", nil),
+	workpulling.NewTask[taskInput, taskOutput]("resize", nil),
+	workpulling.NewTask[taskInput, taskOutput]("charge", nil),
+	workpulling.NewTask[taskInput, taskOutput]("clean_up", nil),
+}
 
 // consumeStream starts an app that calls workpulling.Serve.
 func (s *Sidecars) consumeStream(ctx context.Context, stage *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
@@ -22,10 +31,15 @@ func (s *Sidecars) consumeStream(ctx context.Context, stage *trial.Stage, worker
 		return nil
 	}
 	if s.Tasks {
-		handler = workpulling.Tasks(benchTask.WithFunc(func(_ context.Context, in taskInput) (struct{}, error) {
+		run := func(_ context.Context, in taskInput) (taskOutput, error) {
 			handle(in.Payload)
-			return struct{}{}, nil
-		}))
+			return taskOutput{len(in.Payload)}, nil
+		}
+		var served []workpulling.AnyTask
+		for _, task := range tasks {
+			served = append(served, task.WithFunc(run))
+		}
+		handler = workpulling.Tasks(served...)
 	}
 	// The apps of a process start in turn, and Serve has read the variable once its sidecar is ready.
 	health, err := stage.Told(toldHealth + uidOf(worker))

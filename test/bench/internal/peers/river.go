@@ -22,6 +22,8 @@ import (
 type River struct {
 	// Standby gives the database a synchronous standby, and adds network delay.
 	Standby bool
+	// Outputs records an output for each job.
+	Outputs bool
 }
 
 const (
@@ -38,6 +40,9 @@ func (r *River) Name() string {
 	if r.Standby {
 		return "river-standby"
 	}
+	if r.Outputs {
+		return "river-outputs"
+	}
 	return "river"
 }
 
@@ -45,6 +50,9 @@ func (r *River) Name() string {
 func (r *River) Settings() string {
 	if r.Standby {
 		return "like river; " + postgresserver.StandbySettings()
+	}
+	if r.Outputs {
+		return "like river; each job records a small output"
 	}
 	return fmt.Sprintf("inserts with COPY (InsertManyFast), completes in batches; %d runners per worker, fetch cooldown %s; "+
 		"the same server settings as direct-postgres", riverRunners, riverCooldown)
@@ -146,23 +154,27 @@ func (r *riverSubmitter) Submit(ctx context.Context, jobs []trial.Job) error {
 type riverWorker struct {
 	river.WorkerDefaults[riverArgs]
 
-	handle func([]byte)
+	handle  func([]byte)
+	outputs bool
 }
 
 // Work implements river.Worker.
-func (w *riverWorker) Work(_ context.Context, job *river.Job[riverArgs]) error {
+func (w *riverWorker) Work(ctx context.Context, job *river.Job[riverArgs]) error {
 	w.handle(job.Args.Payload)
+	if w.outputs {
+		return river.RecordOutput(ctx, struct{ Bytes int }{len(job.Args.Payload)})
+	}
 	return nil
 }
 
 // Consume implements trial.System.
-func (*River) Consume(ctx context.Context, s *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
+func (r *River) Consume(ctx context.Context, s *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
 	pool, err := openPool(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	known := river.NewWorkers()
-	river.AddWorker(known, &riverWorker{handle: handle})
+	river.AddWorker(known, &riverWorker{handle: handle, outputs: r.Outputs})
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
 		ID: fmt.Sprintf("worker-%d", worker), Logger: silent(), Workers: known, FetchCooldown: riverCooldown, FetchPollInterval: 100 * time.Millisecond,
 		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: riverRunners}},
