@@ -13,7 +13,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/onsi/gomega"
-	"github.com/onsi/gomega/gbytes"
 	bolt "go.etcd.io/bbolt"
 )
 
@@ -156,10 +155,8 @@ func TestReleaseRefusesAQueueWithJobFeaturesUntouched(t *testing.T) {
 				r.stop(os.Kill)
 				before := flow.fingerprint(t)
 
-				output := gbytes.NewBuffer()
-				flow.output = output
 				r = flow.start(t, released, 0)
-				g.Eventually(output, time.Minute).Should(gbytes.Say(refusal))
+				g.Eventually(r.output, time.Minute).Should(gomega.MatchRegexp(refusal))
 				r.stop(os.Interrupt)
 				g.Expect(flow.fingerprint(t)).To(gomega.Equal(before))
 

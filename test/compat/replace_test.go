@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/onsi/gomega"
-	"github.com/onsi/gomega/gbytes"
 )
 
 // leaveReplacedJob stores a job with a key, replaces it, and kills the run.
@@ -51,10 +50,9 @@ func TestReleaseRunsAReplacementOrRefusesItsQueueUntouched(t *testing.T) {
 			g, flow := gomega.NewWithT(t), install(t, kind)
 			flow.spec = strict
 			jobs := flow.leaveReplacedJob(t)
-			before, output := flow.fingerprint(t), gbytes.NewBuffer()
-			flow.output = output
+			before := flow.fingerprint(t)
 			r := flow.start(t, released, 0)
-			g.Eventually(output, time.Minute).Should(gbytes.Say("format 5"))
+			g.Eventually(r.output, time.Minute).Should(gomega.ContainSubstring("format 5"))
 			r.stop(os.Interrupt)
 			g.Expect(flow.fingerprint(t)).To(gomega.Equal(before))
 

@@ -5,12 +5,10 @@ package compat
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,6 +20,7 @@ import (
 	"github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/runtest"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
 
@@ -95,10 +94,9 @@ stringData: {dsn: %q}
 // installation is a flow whose data outlives the runs of several releases.
 type installation struct {
 	dir, queue, dsn string
-	spec            string    // more fields of the flow's spec
-	app             []string  // the workers' command, unless it is serveApp
-	handler         string    // the pool's handler, unless it is HTTP
-	output          io.Writer // receives a copy of what a run prints, unless it is nil
+	spec            string   // more fields of the flow's spec
+	app             []string // the workers' command, unless it is serveApp
+	handler         string   // the pool's handler, unless it is HTTP
 }
 
 var queueKinds = []string{"Local", "PostgreSQL"}
@@ -130,7 +128,7 @@ func (i installation) command(t *testing.T, r tree, workers int, args ...string)
 	return cmd
 }
 
-func (i installation) socket() string { return filepath.Join(i.dir, "data", "run", "intake.sock") }
+func (i installation) socket() string { return runtest.Socket(filepath.Join(i.dir, "data")) }
 
 const flowURL = "http://localhost/v1/flows/orders/"
 
@@ -139,25 +137,14 @@ type run struct {
 	t      *testing.T
 	client *http.Client
 	stop   func(os.Signal)
+	output func() string
 }
 
 func (i installation) start(t *testing.T, r tree, workers int) *run {
-	cmd := i.command(t, r, workers, "run", "--listen", "none")
-	output := io.MultiWriter(t.Output(), cmp.Or(i.output, io.Discard))
-	cmd.Stdout, cmd.Stderr = output, output
-	process, err := testkit.Start(cmd)
-	must(t, err)
-	t.Cleanup(process.Kill)
-	return &run{
-		t:    t,
-		stop: func(signal os.Signal) { _, _ = process.Signal(signal), process.Wait() },
-		client: &http.Client{Timeout: time.Minute, Transport: &http.Transport{
-			DisableKeepAlives: true,
-			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, "unix", i.socket())
-			},
-		}},
-	}
+	process := runtest.Start(t, i.command(t, r, workers, "run", "--listen", "none"))
+	client := runtest.Intake(filepath.Join(i.dir, "data"))
+	client.Timeout = time.Minute
+	return &run{t: t, client: client, stop: process.Stop, output: process.Output}
 }
 
 // call returns the body of a 2xx response. It retries while the run is starting.

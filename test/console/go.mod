@@ -8,10 +8,15 @@ require (
 	github.com/onsi/gomega v1.44.0
 )
 
+require golang.org/x/sys v0.48.0 // indirect
+
 require (
-	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
+	github.com/go-json-experiment/json v1.27.2 // indirect
 	github.com/google/go-cmp v0.7.0 // indirect
+	github.com/workpulling/workpulling v0.0.0
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
-	golang.org/x/net v0.56.0 // indirect
-	golang.org/x/text v0.38.0 // indirect
+	golang.org/x/net v0.60.0 // indirect
+	golang.org/x/text v0.42.0 // indirect
 )
+
+replace github.com/workpulling/workpulling => ../..

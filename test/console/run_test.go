@@ -3,12 +3,10 @@
 package console
 
 import (
-	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -20,7 +18,9 @@ import (
 	"time"
 
 	. "github.com/onsi/gomega"
-	"github.com/onsi/gomega/gbytes"
+
+	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
 var binary = flag.String("workpulling", "../../bin/workpulling", "the program to test")
@@ -112,21 +112,11 @@ var announcement = regexp.MustCompile(`Console: (http://[^/]+)/#token=(\w+)\n`)
 
 func startConsole(tb testing.TB, arguments ...string) console {
 	tb.Helper()
-	g, output := newGomega(tb), gbytes.NewBuffer()
-	cmd := exec.Command(*binary, arguments...)
-	cmd.Stdout, cmd.Stderr = output, output
-	g.Expect(cmd.Start()).To(Succeed())
-	stop := func() {
-		_ = cmd.Process.Signal(os.Interrupt) // it may have ended
-		_ = cmd.Wait()
-	}
-	tb.Cleanup(func() {
-		if stop(); tb.Failed() {
-			tb.Logf("%s printed:\n%s", arguments[0], output.Contents())
-		}
-	})
-	g.Eventually(output).Should(gbytes.Say(announcement.String()))
-	found := announcement.FindStringSubmatch(string(output.Contents()))
+	process := runtest.Start(tb, exec.Command(*binary, arguments...))
+	stop := func() { process.Stop(os.Interrupt) }
+	tb.Cleanup(stop)
+	newGomega(tb).Eventually(process.Output).Should(MatchRegexp(announcement.String()))
+	found := announcement.FindStringSubmatch(process.Output())
 	return console{origin: found[1], token: found[2], stop: stop}
 }
 
@@ -141,17 +131,11 @@ type run struct {
 
 func startRun(tb testing.TB, spec string) *run {
 	tb.Helper()
-	r := &run{WithT: newGomega(tb), tb: tb}
-	var err error
-	r.dir, err = os.MkdirTemp("", "wp") //nolint:usetesting // the path of a socket must be short
-	r.Expect(err).NotTo(HaveOccurred())
-	tb.Cleanup(func() { _ = os.RemoveAll(r.dir) })
+	r := &run{WithT: newGomega(tb), tb: tb, dir: testkit.SocketDir(tb)}
 	self, err := os.Executable()
 	r.Expect(err).NotTo(HaveOccurred())
 	r.Expect(os.WriteFile(filepath.Join(r.dir, "flow.yaml"), fmt.Appendf(nil, manifest, spec, self), 0o600)).To(Succeed())
-	r.intake = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(r.data(), "run", "intake.sock"))
-	}}}
+	r.intake = runtest.Intake(r.data())
 	r.start()
 	return r
 }

@@ -75,9 +75,7 @@ func startFiveTasks(t *testing.T) string {
 	g := NewWithT(t)
 	app, err := os.ReadFile("testdata/five_tasks.py")
 	g.Expect(err).NotTo(HaveOccurred())
-	dir, err := os.MkdirTemp("", "tasks") //nolint:usetesting // the path of t.TempDir is too long for a socket
-	g.Expect(err).NotTo(HaveOccurred())
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := testkit.SocketDir(t)
 	g.Expect(exec.Command("workpulling", "init", dir, "--name", "shop", "--tasks").Run()).To(Succeed())
 	g.Expect(os.WriteFile(filepath.Join(dir, "app.py"), app, 0o600)).To(Succeed())
 

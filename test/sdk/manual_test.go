@@ -16,6 +16,7 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
 var (
@@ -57,9 +58,8 @@ type reader struct {
 	t         *testing.T
 	dir       string
 	functions string
-	run       *testkit.Process
+	run       *runtest.Run
 	watches   bool
-	log       string // the file with the run's output
 	// environment is that of each command, or nil for the test's own.
 	environment []string
 }
@@ -117,7 +117,7 @@ func (r *reader) save(code string) {
 }
 
 func (r *reader) awaitLog(text string) {
-	r.Eventually(os.ReadFile, testkit.Timeout).WithArguments(r.log).Should(ContainSubstring(text))
+	r.Eventually(r.run.Output, testkit.Timeout).Should(ContainSubstring(text))
 }
 
 // enter runs a command, and returns its standard output.
@@ -151,12 +151,11 @@ func (r *reader) startRun(command string) {
 		r.Eventually(r.run.Done(), testkit.Timeout).Should(BeClosed())
 	}
 	r.watches = strings.Contains(command, "--watch")
-	r.log = filepath.Join(r.t.TempDir(), "log")
 	// The ports are free ones, so that the pages can run side by side.
-	cmd := exec.Command("bash", "-c", "exec "+command+` --listen 127.0.0.1:0 --console 127.0.0.1:0 >"$0" 2>&1`, r.log)
+	cmd := exec.Command("bash", "-c", "exec "+command+" --listen 127.0.0.1:0 --console 127.0.0.1:0")
 	cmd.Dir = r.dir
 	cmd.Env = r.environment
-	r.run = testkit.Spawn(r.t, cmd)
+	r.run = runtest.Start(r.t, cmd)
 	r.awaitLog("127.0.0.1:")
 }
 

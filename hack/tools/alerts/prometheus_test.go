@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
 // asApp makes the test's program the app of a pool. Its value is the app's behaviour.
@@ -126,9 +127,7 @@ scrape_configs:
 `
 
 func TestPrometheusScrapesLoadedFlows(t *testing.T) {
-	dir, err := os.MkdirTemp("", "wp") //nolint:usetesting // t.TempDir is too long for a socket
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := testkit.SocketDir(t)
 	program, intake := filepath.Join(dir, "workpulling"), testkit.FreeAddress(t)
 	if output, err := exec.CommandContext(t.Context(), "go", "build", "-C", root, "-o", program, "./cmd/workpulling").CombinedOutput(); err != nil {
 		t.Fatalf("building workpulling: %v\n%s", err, output)
@@ -317,7 +316,7 @@ func start(t *testing.T, dir, program string, arguments ...string) (kill func())
 	t.Helper()
 	command := exec.Command(program, arguments...)
 	command.Dir = dir
-	return testkit.Spawn(t, command).Kill
+	return runtest.Start(t, command).Kill
 }
 
 func eventually(t *testing.T, what string, holds func() bool) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -23,6 +22,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/runtest"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
 
@@ -57,32 +57,18 @@ type bench struct {
 	dir, results, manifests string
 	environ                 []string // on top of the test's
 	client                  *http.Client
-	run                     *testkit.Process
-	output                  *os.File
+	// run is nil once it has been waited for, and latest is not.
+	run, latest *runtest.Run
 }
 
 func newBench(t *testing.T, manifest string) *bench {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "wp") //nolint:usetesting // t.TempDir is too long for a socket
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := testkit.SocketDir(t)
 	b := &bench{t: t, dir: dir, results: filepath.Join(dir, "results"), manifests: filepath.Join(dir, "m.yaml")}
 	if err := errors.Join(os.Mkdir(b.results, 0o700), os.WriteFile(b.manifests, []byte(manifest), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	b.client = &http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(dir, "data", "run", "intake.sock"))
-		},
-	}}
-	t.Cleanup(func() {
-		if b.run != nil {
-			b.kill()
-		}
-		os.RemoveAll(dir)
-	})
+	b.client = runtest.Intake(filepath.Join(dir, "data"))
 	return b
 }
 
@@ -102,17 +88,12 @@ func (b *bench) start(arguments ...string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if b.output, err = os.CreateTemp(b.dir, "output"); err != nil {
-		b.t.Fatal(err)
-	}
 	arguments = append([]string{"run", "-f", b.manifests, "--data", filepath.Join(b.dir, "data"), "--listen", "127.0.0.1:0"}, arguments...)
 	cmd := exec.Command(self, arguments...)
 	cmd.Env = append(append(os.Environ(), asWorkpulling+"=1"), b.environ...)
-	cmd.Stdout, cmd.Stderr = b.output, b.output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if b.run, err = testkit.Start(cmd); err != nil {
-		b.t.Fatal(err)
-	}
+	b.run = runtest.Start(b.t, cmd)
+	b.latest = b.run
 }
 
 // kill kills the process group of the program, which its apps are not in.
@@ -133,21 +114,11 @@ func (b *bench) signal(s os.Signal) {
 func (b *bench) wait() int {
 	code := b.run.State().ExitCode()
 	b.run = nil
-	if raw, _ := os.ReadFile(b.output.Name()); b.t.Failed() {
-		b.t.Logf("the run said:\n%s", raw)
-	}
-	b.output.Close()
 	return code
 }
 
 // said is all that the run has printed.
-func (b *bench) said() string {
-	raw, err := os.ReadFile(b.output.Name())
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	return string(raw)
-}
+func (b *bench) said() string { return b.latest.Output() }
 
 // call asks the intake; an error is one of the connection.
 func (b *bench) call(ctx context.Context, method, path, key, payload string) (status int, body []byte, err error) {
