@@ -218,7 +218,7 @@ test-monitoring: ## Provoke the job alerts and run the dashboard's queries with 
 
 # The state machines, their simulator, the sizing rule and the manifest reader start no goroutine,
 # and the CLI's tests run other packages' code in child processes.
-RACE_TESTS = $$(go list $(SLOW_TESTS) . ./test/goapi ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/scaling/sizing|/internal/app/(standalone/manifest|cli)$$')
+RACE_TESTS = $$(hack/concurrent-packages.sh $(SLOW_TESTS) . ./test/goapi ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/scaling/sizing|/internal/app/(standalone/manifest|cli)$$')
 
 .PHONY: test-race
 test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (QUICK=1 without the longest, SKIP=regexp of tests; needs a C compiler)

@@ -47,8 +47,11 @@ jobs:
       - uses: actions/cache@v5
         with:
           path: /tmp/cache
-          key: ci-${{ matrix.group }}-${{ hashFiles('**/go.sum') }}
-          restore-keys: ci-${{ matrix.group }}-
+          # An entry is never updated, so only a new key saves newer build results.
+          key: ci-${{ matrix.group }}-${{ hashFiles('**/go.sum') }}-${{ github.sha }}
+          restore-keys: |
+            ci-${{ matrix.group }}-${{ hashFiles('**/go.sum') }}-
+            ci-${{ matrix.group }}-
       - name: Run the group's checks as root, which the local cluster needs
         run: |
           sudo git config --system --add safe.directory '*'

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -99,10 +100,12 @@ func (l *longJobs) fill() {
 }
 
 func TestARolloutKeepsToMaxUnavailableUnderEveryScalingMode(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for mode, scaling := range map[string]v1alpha1.AutoscalingSpec{
 		"fixed":         {},
 		"external":      {},
+		"defaults":      {MaxReplicas: 3},
 		"slot for each": {MaxReplicas: 3, ScaleDownDelaySeconds: ptr.To[int32](10)},
 		"wait target":   {MaxReplicas: 3, ScaleDownDelaySeconds: ptr.To[int32](300), TargetWaitSeconds: 60},
 	} {

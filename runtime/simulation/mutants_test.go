@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -205,6 +206,7 @@ var mutants = []struct {
 const enoughForMutants = 40
 
 func TestMutantsAreCaught(t *testing.T) {
+	testkit.Long(t)
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
 			profile, ok := ProfileNamed(m.profile)

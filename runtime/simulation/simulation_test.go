@@ -13,13 +13,10 @@ import (
 const seedsPerTest = 300
 
 func TestSeeds(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
-	seeds := uint64(seedsPerTest)
-	if testing.Short() {
-		seeds /= 5
-	}
 	var total Counts
-	for seed := range seeds {
+	for seed := range uint64(seedsPerTest) {
 		r := Run(seed+1, Options{})
 		if r.Violation != nil {
 			t.Fatalf("seed %d (%s): %v\nreplay: go run ./runtime/simulation/cmd/sim -seed %d", r.Seed, r.Profile, r.Violation, r.Seed)
@@ -28,7 +25,7 @@ func TestSeeds(t *testing.T) {
 	}
 	t.Logf("%d steps, %d jobs stored, %d redelivered", total.Steps, total.Stored, total.Redelivered)
 	for _, situation := range Situations {
-		if total.Situations[situation] == 0 && !testing.Short() {
+		if total.Situations[situation] == 0 {
 			t.Errorf("never happened: %s", situation)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/onsi/gomega"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // intercept makes the commands reach the run through a proxy, which answers a request itself if
@@ -97,6 +99,7 @@ func TestWaitSaysThatAForgottenJobHasSucceeded(t *testing.T) {
 }
 
 func TestWaitFindsAnOutcomeBehindPagesOfWaitingJobs(t *testing.T) {
+	testkit.Long(t)
 	const waiting = 2*storedPage + 10
 	s := startSteered(t)
 	var asked atomic.Int64

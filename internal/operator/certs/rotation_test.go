@@ -262,6 +262,7 @@ func phases(list []Phase) string { return fmt.Sprint(list) }
 // A requested rotation refuses no connection, despite late kubelets and leader changes, and leaves
 // the former CA untrusted.
 func TestRotationOnDemand(t *testing.T) {
+	testkit.Long(t)
 	testkit.LongUnderRace(t)
 	for range 2 {
 		seed := seeds.New(t)
