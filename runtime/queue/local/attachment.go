@@ -84,20 +84,30 @@ func (m *memtable) attach(a attachment) {
 	if m.attachments == nil {
 		m.attachments = map[attachmentKey][]byte{}
 	}
+	before := len(m.attachments)
 	m.attachments[a.attachmentKey] = a.value
+	if a.kind == kindMetadata && len(m.attachments) > before {
+		m.metadataKeys = append(m.metadataKeys, a.id)
+	}
 	m.heapBytes += int64(len(a.id)+len(a.value)) + attachmentHeap
 }
 
 // sortedAttachments returns the attachments to flush, without those of jobs that have ended.
 func (m *memtable) sortedAttachments() []attachment {
-	var sorted []attachment
+	sorted := make([]attachment, 0, len(m.attachments))
 	for key, value := range m.attachments {
 		if r := m.rows.get(key.number); r == nil || !slices.Contains(jobKinds[:], key.kind) || key.kind.lastsFor(r) {
 			sorted = append(sorted, attachment{key, value})
 		}
 	}
 	slices.SortFunc(sorted, func(a, b attachment) int {
-		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.number, b.number), strings.Compare(a.id, b.id))
+		switch { // cmp.Or would compare every field of every pair
+		case a.kind != b.kind:
+			return cmp.Compare(a.kind, b.kind)
+		case a.number != b.number:
+			return cmp.Compare(a.number, b.number)
+		}
+		return strings.Compare(a.id, b.id)
 	})
 	return sorted
 }

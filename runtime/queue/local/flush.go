@@ -19,6 +19,7 @@ func (q *Queue) rotate() error {
 	}
 	next := newMemtable(q.active.state)
 	next.ids = make(map[string]*row, len(q.active.ids)) // a map that grows costs twice as much
+	next.attachments = make(map[attachmentKey][]byte, len(q.active.attachments))
 	q.mu.Lock()
 	q.frozen, q.active = q.active, next
 	q.mu.Unlock()

@@ -18,6 +18,7 @@ type memtable struct {
 	rows            rowSet
 	ids             map[string]*row // the newest row of each id, which may be deleted
 	attachments     map[attachmentKey][]byte
+	metadataKeys    []string      // of attachments, so that a list need not search the other kinds
 	initialOutcomes outcomes      // before all changes
 	state           state         // after all changes
 	secret          *queue.Secret // nil if unchanged

@@ -135,9 +135,9 @@ type metadataScan struct {
 func (v *view) scanMetadata(after, before string) (_ *metadataScan, err error) {
 	s := &metadataScan{buffered: map[string][]byte{}, after: after, before: before}
 	for _, l := range slices.Backward(v.memtables) {
-		for key, value := range l.attachments {
-			if key.kind == kindMetadata && after < key.id && key.id < before {
-				s.buffered[key.id] = value
+		for _, key := range l.metadataKeys {
+			if after < key && key < before {
+				s.buffered[key] = l.attachments[metadataKey(key)]
 			}
 		}
 	}

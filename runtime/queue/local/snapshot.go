@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -102,7 +101,9 @@ func (s *snapshot) open(q *Queue) (err error) {
 	}
 	copied := &memtable{attachments: map[attachmentKey][]byte{}, initialOutcomes: v.memtables[len(v.memtables)-1].initialOutcomes}
 	for _, l := range slices.Backward(v.memtables) {
-		maps.Copy(copied.attachments, l.attachments)
+		for key, value := range l.attachments {
+			copied.attach(attachment{key, value})
+		}
 	}
 	v.memtables, s.view = []*memtable{copied}, v // the writer changes the others from now on
 	if s.metadata, err = v.scanMetadata("", aboveAllKeys); err != nil {
