@@ -44,7 +44,8 @@ func (p ReplacementPlan) outdated(stored protocol.Stored, err error) bool {
 	case !p.made || p.Succeeded != nil || stored.Verdict == protocol.StoredNew:
 		return false
 	case stored.StoreSeq == 0:
-		return p.Replaces != nil && errors.Is(err, endpoint.ErrUnavailable)
+		_, full := errors.AsType[*endpoint.QueueFullError](err) // no plan helps with that
+		return p.Replaces != nil && errors.Is(err, endpoint.ErrUnavailable) && !full
 	}
 	return stored.StoreSeq != p.found || stored.Verdict == protocol.AlreadyDeadLettered
 }

@@ -145,3 +145,12 @@ func TestRepeatsOfAnUnblockingReplacementMakeNoRoomForOtherJobs(t *testing.T) {
 		}
 	})
 }
+
+func TestAFullQueueOutdatesNoPlan(t *testing.T) {
+	plan := ReplacementPlan{Replaces: &protocol.Replacement{}, made: true}
+	for err, want := range map[error]bool{endpoint.ErrUnavailable: true, &endpoint.QueueFullError{}: false} {
+		if got := plan.outdated(protocol.Stored{}, err); got != want {
+			t.Errorf("after %T: got %v, want %v", err, got, want)
+		}
+	}
+}
