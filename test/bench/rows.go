@@ -54,7 +54,7 @@ var unbounded = []string{"direct-memory", "direct-local", "direct-postgres", "di
 // paced are the systems whose latency is measured, and single those whose lone submissions are.
 var (
 	paced = []string{
-		"direct-memory", "direct-memory-plain", "direct-local", "sidecars-grpc-memory", "sidecars-grpc-local", "sidecars-http-memory", "sidecars-http-local",
+		"direct-memory", "direct-local", "sidecars-grpc-memory", "sidecars-grpc-local", "sidecars-http-memory", "sidecars-http-local",
 		"jetstream-memory", "jetstream-file", "rabbitmq-quorum",
 	}
 	single = []string{"direct-local", "jetstream-file-always", "river"}

@@ -12,7 +12,6 @@ func systems() []trial.System {
 	return []trial.System{
 		&ours.InProcess{Backend: ours.Memory},
 		&ours.Direct{Backend: ours.Memory},
-		&ours.Plain{},
 		&ours.Direct{Backend: ours.Local},
 		&ours.Direct{Backend: ours.PostgreSQL},
 		&ours.Direct{Backend: ours.Memory, Dispatch: workpulling.DispatchBatched},
