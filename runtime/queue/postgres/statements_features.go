@@ -45,11 +45,11 @@ func featureStatementsOf(in func(string) string) featureStatements {
 		setCheckpoints: in(`UPDATE $S.jobs AS j SET checkpoint = u.checkpoint FROM unnest($2::bigint[], $3::bytea[]) AS u (n, checkpoint)
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.jobs WHERE $BY_SEQ) AS at WHERE j.ctid = at.ctid`),
 		// This is ledger.MergeHistory for one attempt of each job, by the first $4 bytes of each. Merging
-		// in the producer would need a round trip to read the history.
-		addAttempts: in(`UPDATE $S.ids AS i SET history = (
+		// in the producer would need a round trip to read the history. Most jobs have none, and skip the subqueries.
+		addAttempts: in(`UPDATE $S.ids AS i SET history = CASE WHEN i.history IS NULL THEN ARRAY[u.attempt] ELSE (
 				ARRAY(SELECT a FROM unnest(i.history) AS a WHERE substring(a FOR $4::integer) > substring(u.attempt FOR $4))
 				|| coalesce((SELECT a FROM unnest(i.history) AS a WHERE substring(a FOR $4) = substring(u.attempt FOR $4) LIMIT 1), u.attempt)
-				|| ARRAY(SELECT a FROM unnest(i.history) AS a WHERE substring(a FOR $4) < substring(u.attempt FOR $4)))[1:$5::integer]
+				|| ARRAY(SELECT a FROM unnest(i.history) AS a WHERE substring(a FOR $4) < substring(u.attempt FOR $4)))[1:$5::integer] END
 			FROM unnest($2::bigint[], $3::bytea[]) AS u (n, attempt)
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.ids WHERE $BY_SEQ) AS at WHERE i.ctid = at.ctid`),
 
