@@ -48,8 +48,6 @@ benchmark: |
   | full, prefetch 500 | sidecars-http-local: 9,900 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
   | full | sidecars-grpc-local: 29,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.7 |
   | full, prefetch 500 | sidecars-grpc-local: 30,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.8 |
-  | full | sidecars-tasks-local: 20,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.5 |
-  | full, prefetch 500 | sidecars-tasks-local: 17,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.1 |
   | full | sidecars-grpc-memory: 27,000 | jetstream-memory: 40,000 | jobs/s | 0.67 |
   | full, prefetch 500 | sidecars-grpc-memory: 32,000 | jetstream-memory: 40,000 | jobs/s | 0.79 |
   | full | direct-local: 31,000 | jetstream-file: 31,000 | jobs/s | 1.0 |
@@ -85,8 +83,6 @@ benchmark-rows: |
   | full, prefetch 500 | sidecars-http-local: 9,900 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
   | full | sidecars-grpc-local: 29,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.7 |
   | full, prefetch 500 | sidecars-grpc-local: 30,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.8 |
-  | full | sidecars-tasks-local: 20,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.5 |
-  | full, prefetch 500 | sidecars-tasks-local: 17,000 | rabbitmq-quorum: 7,800 | jobs/s | 2.1 |
   | full | sidecars-grpc-memory: 27,000 | jetstream-memory: 40,000 | jobs/s | 0.67 |
   | full, prefetch 500 | sidecars-grpc-memory: 32,000 | jetstream-memory: 40,000 | jobs/s | 0.79 |
   | full | direct-local: 31,000 | jetstream-file: 31,000 | jobs/s | 1.0 |
@@ -127,7 +123,6 @@ benchmark-rows: |
   | direct-local-headers | 31,000 | 25,000–43,000 | 56 µs |
   | sidecars-grpc-memory | 27,000 | 26,000–49,000 | 66 µs |
   | sidecars-grpc-local | 29,000 | 19,000–36,000 | 61 µs |
-  | sidecars-tasks-local | 20,000 | 15,000–24,000 | 93 µs |
   | sidecars-grpc-postgres-standby | 11,000 | 9,600–17,000 | 140 µs |
   | sidecars-http-local | 11,000 | 7,400–15,000 | 180 µs |
   | sidecars-https-local | 4,300 | 3,200–6,000 | 430 µs |
@@ -146,7 +141,6 @@ benchmark-rows: |
   |---|---|---|
   | sidecars-http-local | 9,900 |  |
   | sidecars-grpc-local | 30,000 |  |
-  | sidecars-tasks-local | 17,000 |  |
   | sidecars-grpc-memory | 32,000 |  |
   | direct-local | 34,000 | 16,000 |
   | direct-memory | 62,000 | 18,000 |
@@ -177,7 +171,6 @@ benchmark-rows: |
   - `direct-local-headers`: like direct-local; jobs have two ordinary headers and no options.
   - `sidecars-grpc-memory`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; Memory queue.
   - `sidecars-grpc-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; Local queue, synced before a job counts as stored.
-  - `sidecars-tasks-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve with a typed task, whose JSON holds the payload in Base64; Local queue, synced before a job counts as stored.
   - `sidecars-grpc-postgres-standby`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; PostgreSQL queue, committed before a job counts as stored; a synchronous standby on the same disk; a relay adds 1ms to each round trip of the clients and of the standby.
   - `sidecars-http-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; batched CloudEvents over HTTP in, one POST per job out on loopback, 16 at a time per worker; Local queue, synced before a job counts as stored.
   - `sidecars-https-local`: like sidecars-http-local, but one request per job in, from 64 callers, over HTTP/1.1 and TLS 1.3, with a ServiceAccount token (RS256) that is checked as in a cluster; a stub answers for the API server.
@@ -501,6 +494,16 @@ start: |
 storm: |
   When 200 worker sidecars started at once in one process, all were bound after 2.3 s. Each made two API requests, and the producer four:
   `go test -tags integration ./test/integration/storm -v` at commit e43fde5b, on two cores of an Intel Xeon.
+tasks: |
+  `make bench ARGS='-only "^(sidecars-tasks-.*|river-outputs|rabbitmq-quorum)/flood/256B/4w$$" -runs 3'` at commit 9dd2abfc1d43.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.48. Steal time: 0%.
+
+  A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
+
+  | Load | Workpulling | Reference | Figure | Ratio |
+  |---|---|---|---|---|
+  | full | sidecars-tasks-local: 10,000 | rabbitmq-quorum: 12,000 | jobs/s | 0.84 |
+  | full | sidecars-tasks-postgres: 7,600 | river-outputs: 6,300 | jobs/s | 1.2 |
 wake: |
   | From the submission until | Median | Longest |
   |---|---:|---:|
