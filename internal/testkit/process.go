@@ -19,7 +19,8 @@ import (
 type Process struct {
 	cmd  *exec.Cmd
 	done chan struct{}
-	err  error // set before done is closed
+	err  error  // set before done is closed
+	log  string // set by Spawn
 }
 
 // Start starts cmd. On Linux, unless cmd has a SysProcAttr, the child leads its own process group
@@ -69,6 +70,7 @@ func Spawn(t testing.TB, cmd *exec.Cmd) *Process {
 	if err != nil {
 		t.Fatal(err)
 	}
+	p.log = log
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {
@@ -76,6 +78,12 @@ func Spawn(t testing.TB, cmd *exec.Cmd) *Process {
 		}
 	})
 	return p
+}
+
+// Output returns what a child of Spawn has printed so far.
+func (p *Process) Output() string {
+	text, _ := os.ReadFile(p.log) // Spawn has created it
+	return string(text)
 }
 
 // Tail returns the last 4 KiB of a log, or nothing if it cannot be read.
@@ -114,6 +122,12 @@ func (p *Process) State() *os.ProcessState {
 
 // Signal signals the process, but not its group. It returns os.ErrProcessDone after the exit.
 func (p *Process) Signal(signal os.Signal) error { return p.cmd.Process.Signal(signal) }
+
+// Stop sends a signal, and waits for the exit.
+func (p *Process) Stop(signal os.Signal) {
+	_ = p.Signal(signal) // it may have ended
+	<-p.done
+}
 
 // Kill kills the process, and its group if it leads one, and waits for the exit. p may be nil.
 func (p *Process) Kill() {

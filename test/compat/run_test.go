@@ -141,7 +141,7 @@ type run struct {
 }
 
 func (i installation) start(t *testing.T, r tree, workers int) *run {
-	process := runtest.Start(t, i.command(t, r, workers, "run", "--listen", "none"))
+	process := testkit.Spawn(t, i.command(t, r, workers, "run", "--listen", "none"))
 	client := runtest.Intake(filepath.Join(i.dir, "data"))
 	client.Timeout = time.Minute
 	return &run{t: t, client: client, stop: process.Stop, output: process.Output}

@@ -112,7 +112,7 @@ var announcement = regexp.MustCompile(`Console: (http://[^/]+)/#token=(\w+)\n`)
 
 func startConsole(tb testing.TB, arguments ...string) console {
 	tb.Helper()
-	process := runtest.Start(tb, exec.Command(*binary, arguments...))
+	process := testkit.Spawn(tb, exec.Command(*binary, arguments...))
 	stop := func() { process.Stop(os.Interrupt) }
 	tb.Cleanup(stop)
 	newGomega(tb).Eventually(process.Output).Should(MatchRegexp(announcement.String()))

@@ -9,7 +9,7 @@ import (
 
 	. "github.com/onsi/gomega"
 
-	"github.com/workpulling/workpulling/internal/testkit/runtest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // TestInstall runs the project of init --sdk with its own copy of the SDK, and with each package instead.
@@ -51,7 +51,7 @@ func TestInstall(t *testing.T) {
 			shell(t, dir, `"$WORKPULLING" init . --name words --sdk --language `+c.language+"; "+c.install)
 			run := exec.Command(absolute(t, *binary), "run", "-f", "flow.yaml", "--listen", "none", "--quiet")
 			run.Dir, run.Env = dir, environment
-			runtest.Start(t, run)
+			testkit.Spawn(t, run)
 			awaitData(t, dir)
 			NewWithT(t).Expect(shell(t, dir, "timeout 60 "+submit[c.language]+" one two three")).To(MatchRegexp(`^\{ ?'?words'?: 3 ?\}\n$`))
 		})

@@ -16,7 +16,6 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
 var (
@@ -58,7 +57,7 @@ type reader struct {
 	t         *testing.T
 	dir       string
 	functions string
-	run       *runtest.Run
+	run       *testkit.Process
 	watches   bool
 	// environment is that of each command, or nil for the test's own.
 	environment []string
@@ -155,7 +154,7 @@ func (r *reader) startRun(command string) {
 	cmd := exec.Command("bash", "-c", "exec "+command+" --listen 127.0.0.1:0 --console 127.0.0.1:0")
 	cmd.Dir = r.dir
 	cmd.Env = r.environment
-	r.run = runtest.Start(r.t, cmd)
+	r.run = testkit.Spawn(r.t, cmd)
 	r.awaitLog("127.0.0.1:")
 }
 

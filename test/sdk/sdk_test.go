@@ -18,7 +18,6 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/internal/testkit/runtest"
 	"github.com/workpulling/workpulling/internal/testkit/testpostgres"
 	"github.com/workpulling/workpulling/test/internal/sdksuite"
 )
@@ -102,7 +101,7 @@ type bed struct {
 	style   string
 	t       *testing.T
 	dir     string
-	run     *runtest.Run
+	run     *testkit.Process
 	// database is the URL of the queue of the flow main, or empty for a Local queue.
 	database string
 }
@@ -147,7 +146,7 @@ func (b *bed) start() {
 		cmd.Args = append(cmd.Args, "--dsn", "main=file:database")
 	}
 	cmd.Dir = b.dir
-	b.run = runtest.Start(b.t, cmd)
+	b.run = testkit.Spawn(b.t, cmd)
 	awaitData(b.t, b.dir)
 }
 

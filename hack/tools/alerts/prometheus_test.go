@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
 // asApp makes the test's program the app of a pool. Its value is the app's behaviour.
@@ -316,7 +315,7 @@ func start(t *testing.T, dir, program string, arguments ...string) (kill func())
 	t.Helper()
 	command := exec.Command(program, arguments...)
 	command.Dir = dir
-	return runtest.Start(t, command).Kill
+	return testkit.Spawn(t, command).Kill
 }
 
 func eventually(t *testing.T, what string, holds func() bool) {

@@ -58,7 +58,7 @@ type bench struct {
 	environ                 []string // on top of the test's
 	client                  *http.Client
 	// run is nil once it has been waited for, and latest is not.
-	run, latest *runtest.Run
+	run, latest *testkit.Process
 }
 
 func newBench(t *testing.T, manifest string) *bench {
@@ -92,7 +92,7 @@ func (b *bench) start(arguments ...string) {
 	cmd := exec.Command(self, arguments...)
 	cmd.Env = append(append(os.Environ(), asWorkpulling+"=1"), b.environ...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	b.run = runtest.Start(b.t, cmd)
+	b.run = testkit.Spawn(b.t, cmd)
 	b.latest = b.run
 }
 
