@@ -213,15 +213,8 @@ func (r *Reconciler) demandChanged(ctx context.Context, pool *v1alpha1.WorkerPoo
 
 // recordDemand gives the planner the present state of the pool. The caller holds t.mu.
 func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker) demandView {
-	spec, reports := pool.Spec.Autoscaling, flowReports{}
-	s := sizing.Settings{
-		Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas),
-		Concurrency: int(pool.WorkerSlots()), SpareSlots: int(ptr.Deref(spec.SpareSlots, 0)),
-		ScaleDownDelay:   scaleDownDelay(spec),
-		FollowLoad:       spec.ScaleDownDelaySeconds == nil && spec.TargetWaitSeconds == 0,
-		TargetWait:       time.Duration(spec.TargetWaitSeconds) * time.Second,
-		MaxJobsPerWorker: int(pool.Spec.MaxJobsPerWorker),
-	}
+	s := sizingSettings(pool)
+	reports := flowReports{}
 	numbers := r.scaleMetrics(ctx, pool, t, reports)
 	if numbers.Outranked && numbers.Desired == 0 {
 		// Its workers run jobs for as long as they exist. As arrivals, those would keep them.
@@ -243,7 +236,9 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 		o.Starting = append(o.Starting, w.at(o.Now))
 	}
 	d := demandView{Min: s.Min, Max: s.Max, SpareSlots: s.SpareSlots, Delay: s.ScaleDownDelay, Unknown: numbers.Unknown, Sharing: numbers.Sharing}
-	reports.observeWaits(pool.Name, s, &o)
+	if s.FollowLoad || s.TargetWait > 0 {
+		reports.observeWaits(pool.Name, s, &o)
+	}
 	if s.TargetWait > 0 {
 		d.Target.Problem = reports.unmeasured()
 	}
@@ -264,12 +259,19 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	return d
 }
 
-// scaleDownDelay returns the longest time for which a pool keeps a worker that it does not need.
-func scaleDownDelay(spec v1alpha1.AutoscalingSpec) time.Duration {
-	if spec.ScaleDownDelaySeconds == nil {
-		return sizing.DefaultDelay
+func sizingSettings(pool *v1alpha1.WorkerPool) sizing.Settings {
+	spec := pool.Spec.Autoscaling
+	s := sizing.Settings{
+		Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas),
+		Concurrency: int(pool.WorkerSlots()), SpareSlots: int(ptr.Deref(spec.SpareSlots, 0)),
+		TargetWait:       time.Duration(spec.TargetWaitSeconds) * time.Second,
+		MaxJobsPerWorker: int(pool.Spec.MaxJobsPerWorker),
 	}
-	return time.Duration(*spec.ScaleDownDelaySeconds) * time.Second
+	if spec.ScaleDownDelaySeconds == nil {
+		return s.WithDefaultDelay()
+	}
+	s.ScaleDownDelay = time.Duration(*spec.ScaleDownDelaySeconds) * time.Second
+	return s
 }
 
 // scaleMetrics computes the numbers that the scaler would serve for the pool. It adds the reports

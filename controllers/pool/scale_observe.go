@@ -47,7 +47,7 @@ func (r *Reconciler) scaleView(o *observation, state *poolState) scaleView {
 	switch {
 	case o.pool.HasAutoscaling():
 		limit = spec.Autoscaling.MaxReplicas
-		idleFor = scaleDownDelay(spec.Autoscaling)
+		idleFor = sizingSettings(o.pool).ScaleDownDelay
 	case spec.ScaleToZero != nil:
 		limit = 1
 		idleFor = time.Duration(spec.ScaleToZero.IdleSeconds) * time.Second

@@ -21,9 +21,9 @@ const indexPlannedEachSecond = "plannedEachSecond"
 // plannedEachSecond reports whether time alone can change a pool's size at any moment. A fixed delay
 // ends at a known time instead.
 func plannedEachSecond(pool *v1alpha1.WorkerPool) bool {
-	spec := pool.Spec.Autoscaling
-	followsLoad := pool.HasAutoscaling() && spec.ScaleDownDelaySeconds == nil && pool.DesiredReplicas() > 0
-	return followsLoad || spec.TargetWaitSeconds > 0
+	s := sizingSettings(pool)
+	mayShrink := pool.HasAutoscaling() && s.FollowLoad && pool.DesiredReplicas() > 0
+	return mayShrink || s.TargetWait > 0
 }
 
 func plannedEachSecondKeys(o client.Object) []string {

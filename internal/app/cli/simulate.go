@@ -42,8 +42,7 @@ func simulateCommand() *cobra.Command {
 			}
 			settings.Max = cmp.Or(settings.Max, math.MaxInt32)
 			if !cmd.Flags().Changed("scale-down-delay") {
-				settings.ScaleDownDelay = sizing.DefaultDelay
-				settings.FollowLoad = true
+				settings = settings.WithDefaultDelay()
 			}
 			result, err := sizing.Simulate(cmd.Context(), jobs, settings, start)
 			if err != nil {

@@ -106,8 +106,8 @@ func (l *lengths) record(seconds float64, running, ended int, endedSeconds, minS
 func (l *lengths) endedMean() float64 { return max(l.endedSeconds/l.ends, minLength) }
 
 // predictsEnds reports whether the running jobs end about as soon as the earlier ones did.
-func (l *lengths) predictsEnds(minSample time.Duration) bool {
-	return l.known && l.sinceEnd <= max(overdue*l.endedMean(), minSample.Seconds())
+func (l *lengths) predictsEnds() bool {
+	return l.known && l.sinceEnd <= max(overdue*l.endedMean(), minLengthSample.Seconds())
 }
 
 // estimate returns the mean length. Short jobs end first, so the time of running jobs counts too.

@@ -12,13 +12,18 @@ const (
 	DefaultDelay = 5 * time.Minute
 	// minHold keeps a pool whose workers start quickly from resizing all the time.
 	minHold = 30 * time.Second
-	// sharedWaitsPerHold makes the jobs that share a slot wait for a third of the hold.
-	sharedWaitsPerHold = 3
 	// maxSharingHolds ends the sharing of slots for a queue that it has failed to empty.
 	maxSharingHolds = 2
 	// minLengthSample is the shortest time from which job lengths are judged, because reports come unevenly.
 	minLengthSample = 3 * reportDelay
 )
+
+// WithDefaultDelay returns the settings of a pool that sets no delay.
+func (s Settings) WithDefaultDelay() Settings {
+	s.ScaleDownDelay = DefaultDelay
+	s.FollowLoad = s.TargetWait == 0
+	return s
+}
 
 // loadRule sizes a pool that sets neither a delay nor a wait target. docs/design/scaling.md gives the
 // reasons for its three steps.
@@ -60,8 +65,9 @@ func (r *loadRule) lower(d Decision, s Settings, o Observation) Decision {
 	hold := holdFor(o.StartTime)
 	slotPerJob := d.Demand
 	if !hindered && r.mayShareSlots(s, o, hold) {
+		longestWait := hold / 3
 		// The mean that includes running jobs counts each for a whole report, far too much for short ones.
-		jobsPerSlot := max(hold.Seconds()/sharedWaitsPerHold/r.lengths.endedMean(), 1)
+		jobsPerSlot := max(longestWait.Seconds()/r.lengths.endedMean(), 1)
 		o.Runnable = int(math.Ceil(float64(o.Runnable) / jobsPerSlot))
 		d.Demand = s.slotPerJob(o)
 	}
@@ -73,7 +79,9 @@ func (r *loadRule) lower(d Decision, s Settings, o Observation) Decision {
 	d.Peak = min(d.Peak, max(peak, slotPerJob, s.workersFor(max(slotsFor(r.load), 1))))
 	d.Hold = min(hold, s.ScaleDownDelay)
 	d.Demand = max(d.Demand, min(slotPerJob, o.Replicas)) // a worker that a waiting job can use is not idle
-	if d.Demand < slotPerJob || d.Demand < o.Replicas && d.Peak > s.Min {
+	sharing := d.Demand < slotPerJob
+	shrinking := d.Demand < o.Replicas && d.Peak > s.Min
+	if sharing || shrinking {
 		d.againIn(time.Second)
 	}
 	return d
@@ -84,7 +92,7 @@ func (r *loadRule) mayShareSlots(s Settings, o Observation, hold time.Duration) 
 	if o.HasOverflow && s.slotPerJob(o) > s.Max {
 		return false // the other pool grows now, so this one must be full
 	}
-	paceKnown := r.lengths.predictsEnds(minLengthSample) && o.StartTime > 0 && s.MaxJobsPerWorker == 0
+	paceKnown := r.lengths.predictsEnds() && o.StartTime > 0 && s.MaxJobsPerWorker == 0
 	return paceKnown && !o.HeldBack && r.queuedFor < maxSharingHolds*hold
 }
 

@@ -16,7 +16,7 @@ type Settings struct {
 	Concurrency    int
 	SpareSlots     int
 	ScaleDownDelay time.Duration
-	// FollowLoad lets idle workers leave before ScaleDownDelay. It is for pools that set no delay.
+	// FollowLoad lets idle workers leave before ScaleDownDelay. WithDefaultDelay sets it.
 	FollowLoad bool
 	// TargetWait is 0 for no target.
 	TargetWait time.Duration
@@ -48,7 +48,7 @@ type Observation struct {
 	HeldBack bool
 	// Claimed counts the slots that the pool takes over from pools of a lower preference.
 	Claimed int
-	// HasOverflow says that such a pool gets the jobs that this one has no room for.
+	// HasOverflow says that a pool of a lower preference gets the jobs that this one has no room for.
 	HasOverflow bool
 	// Failing counts those of Runnable, Running and Claimed that belong to flows in an outage.
 	Failing int
@@ -146,7 +146,7 @@ func (p *Planner) Plan(s Settings, o Observation) Decision {
 		}
 		d = p.wait.lower(d, s, o)
 	}
-	if !s.FollowLoad || s.TargetWait > 0 || o.Unknown || o.Partial {
+	if !s.FollowLoad || o.Unknown || o.Partial {
 		p.load = nil
 	} else {
 		if p.load == nil {

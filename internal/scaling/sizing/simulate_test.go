@@ -76,7 +76,7 @@ func TestAnySettingsRunEveryJobAndReturnToTheMinimum(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		seconds := func() time.Duration { return duration([]float64{0, 1, 7, 60, 600}[r.IntN(5)]) }
 		s := Settings{Min: r.IntN(2), Max: 1 + r.IntN(20), Concurrency: 1 + r.IntN(3), SpareSlots: r.IntN(2), ScaleDownDelay: seconds(), TargetWait: seconds()}
-		s.FollowLoad = seed%2 == 0
+		s.FollowLoad = seed%2 == 0 && s.TargetWait == 0
 		var jobs []Job
 		for range 4 {
 			jobs = append(jobs, batch(1+r.IntN(15), 1000*r.Float64(), seconds().Seconds()*r.Float64())...)
