@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -88,6 +89,24 @@ func TestSummariesOfEndedJobsSurviveACrash(t *testing.T) {
 	q := open(t, readFileSet(dir).write(t))
 	if stored, err := q.ListMetadata(t.Context(), "", "z", 10); len(stored) != 2 || q.CurrentFormat() != local.Format {
 		t.Errorf("%d summaries in format %d, want 2 in format %d; error %v", len(stored), q.CurrentFormat(), local.Format, err)
+	}
+}
+
+func TestSummariesLargerThanTheJournalAreDroppedOnAFullDisk(t *testing.T) {
+	const jobs = 1200
+	f := newSpaceFlow(t, local.Hasty(local.Options{Dir: t.TempDir()}, 10_000))
+	must(t, f.store(jobs, 10))
+	must(t, local.Drain(f.q))
+	local.SetTreeGate(f.q, func() error { return syscall.ENOSPC })
+	ctx, refs := withSummaries(t.Context(), jobs)
+	_, err := f.q.Apply(ctx, f.epoch, queue.Batch{Confirms: refs})
+	local.SetTreeGate(f.q, nil)
+	must(t, err)
+	if state, _, err := f.q.Lookup(t.Context(), refs[0].MessageID); state.Status != queue.StatusConfirmed {
+		t.Errorf("the job is %q, want it confirmed; error %v", state.Status, err)
+	}
+	if stored, err := f.q.ListMetadata(t.Context(), "", "z", 10); len(stored) != 0 || err != nil {
+		t.Errorf("%d summaries, want none; error %v", len(stored), err)
 	}
 }
 
