@@ -2,6 +2,7 @@
 # unit-tests.sh short|long runs one of two sets of the main module's tests. The long set has the
 # tests that call testkit.Long or testkit.LongPackage, and the packages that are not the product. The
 # short set is everything else, so each test is in exactly one.
+# With LINK_ONCE=1, the tests that call testkit.Long move to the short set, so that no package is linked twice.
 # The long set also joins the results of both in bin/test-results.json, for `make contract`.
 # The Makefile sets TEST_SUMMARY and SLOW_TESTS, and adds flags of `go test`.
 #
@@ -44,6 +45,8 @@ long_names=$(find "${packages[@]}" -maxdepth 1 -name '*_test.go' -exec awk -F '[
 		print name
 	}' {} + | sort -u | paste -sd'|' -)
 
+[ -z "${LINK_ONCE:-}" ] || long_names=
+
 # run NAME ARGUMENTS… runs `go test`, and writes bin/test-results-NAME.json.
 run() {
 	local results=bin/test-results-$1.json
@@ -62,15 +65,18 @@ short)
 	run short -skip "^($long_names)\$" "$@" "${packages[@]}"
 	;;
 long)
-	with_long_tests=() # the other packages need not be linked
-	for dir in "${packages[@]}"; do
-		if grep -qsE "^func ($long_names)\(" "$dir"/*_test.go; then
-			with_long_tests+=("$dir")
-		fi
-	done
 	status=0
 	run long-packages "$@" "${long_packages[@]}" &
-	run long-names -run "^($long_names)\$" "$@" "${with_long_tests[@]}" || status=1
+	: >bin/test-results-long-names.json
+	if [ -n "$long_names" ]; then
+		with_long_tests=() # the other packages need not be linked
+		for dir in "${packages[@]}"; do
+			if grep -qsE "^func ($long_names)\(" "$dir"/*_test.go; then
+				with_long_tests+=("$dir")
+			fi
+		done
+		run long-names -run "^($long_names)\$" "$@" "${with_long_tests[@]}" || status=1
+	fi
 	wait $! || status=1
 	cat bin/test-results-{short,long-packages,long-names}.json >bin/test-results.json
 	exit "$status"
