@@ -14,6 +14,10 @@ type (
 	Attempt = jobjson.Attempt
 	// Output is the first KiB of a failed attempt's answer.
 	Output = jobjson.Output
+	// Log is the end of what an attempt printed or logged.
+	Log = jobjson.Log
+	// Kept says what the flow's spec.history keeps of its jobs.
+	Kept = jobjson.Kept
 	// Key counts the unfinished jobs of one key.
 	Key = jobjson.Key
 	// DeadLetter is a job that failed permanently and waits for a person.

@@ -103,6 +103,23 @@ type LimitsSpec struct {
 	MaxConcurrency int32 `json:"maxConcurrency,omitempty"`
 }
 
+// HistorySpec selects what a flow stores in its queue with a job's attempts.
+//
+// +kubebuilder:validation:MinProperties=1
+type HistorySpec struct {
+	// logs keeps the last 4 KiB that each of a job's last ten attempts printed or
+	// logged. Absent means Disabled.
+	//
+	// +optional
+	Logs Switch `json:"logs,omitempty"`
+
+	// inputs keeps the payload and headers of a job that succeeded, if they fit 4 KiB.
+	// Absent means Disabled.
+	//
+	// +optional
+	Inputs Switch `json:"inputs,omitempty"`
+}
+
 // ResultsSpec bounds the results that a flow keeps.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.maxResultBytes) || self.maxResultBytes + 512 <= self.maxBytes",message="maxBytes must be at least maxResultBytes plus 512, or the largest result could not be kept"

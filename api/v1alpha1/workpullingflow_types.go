@@ -147,6 +147,13 @@ type WorkPullingFlowSpec struct {
 	// +optional
 	Results *ResultsSpec `json:"results,omitempty"`
 
+	// history keeps the logs and inputs of jobs until deduplicationWindowSeconds after
+	// their end. Reading them needs the verb read-payload. A change takes effect without
+	// a restart.
+	//
+	// +optional
+	History HistorySpec `json:"history,omitzero"`
+
 	// callback receives the outcome of each job at least once. Outcomes are stored
 	// until it has accepted them, and no job waits for it.
 	//

@@ -60,6 +60,17 @@ type Job struct {
 	Warning string `json:"warning,omitempty"`
 	// Batch is the id of the job's batch. It is set only on request.
 	Batch string `json:"batch,omitempty"`
+	// RunningSince is when the running attempt started.
+	RunningSince time.Time `json:"runningSince,omitzero"`
+	Kept         Kept      `json:"kept,omitzero"`
+}
+
+// Kept says what the flow's spec.history keeps of its jobs.
+type Kept struct {
+	Logs   bool `json:"logs,omitempty"`
+	Inputs bool `json:"inputs,omitempty"`
+	// Withheld is set if the job has a log, an input or an output, and the caller may not read payloads.
+	Withheld bool `json:"withheld,omitempty"`
 }
 
 // Failure is a job's last failed attempt. Only its reason survives a restart of the producer.
@@ -87,6 +98,19 @@ type Attempt struct {
 	Reason  string `json:"reason,omitempty"`
 	// Output is nil unless the caller may read payloads.
 	Output *Output `json:"output,omitempty"`
+	// Log needs the same right. It is nil if the attempt logged nothing, or the flow kept no logs.
+	Log *Log `json:"log,omitempty"`
+}
+
+// Log is the end of what an attempt printed or logged.
+type Log struct {
+	// Text replaces bytes that are not UTF-8.
+	Text string `json:"text"`
+	// Size is the length of the whole log. Cut is set if Text lacks its start.
+	Size int64 `json:"size"`
+	Cut  bool  `json:"cut,omitempty"`
+	// NotKept says why there is no text.
+	NotKept string `json:"notKept,omitempty"`
 }
 
 // Output is the first KiB of a failed attempt's answer.

@@ -233,6 +233,28 @@ spec:
                 - LeastOutstanding
                 - Batched
                 type: string
+              history:
+                description: history keeps the logs and inputs of jobs until deduplicationWindowSeconds
+                  after their end. Reading them needs the verb read-payload. A change
+                  takes effect without a restart.
+                minProperties: 1
+                nullable: true
+                properties:
+                  inputs:
+                    description: inputs keeps the payload and headers of a job that
+                      succeeded, if they fit 4 KiB. Absent means Disabled.
+                    enum:
+                    - Enabled
+                    - Disabled
+                    type: string
+                  logs:
+                    description: logs keeps the last 4 KiB that each of a job's last
+                      ten attempts printed or logged. Absent means Disabled.
+                    enum:
+                    - Enabled
+                    - Disabled
+                    type: string
+                type: object
               inheritedMetadata:
                 description: inheritedMetadata is added to every object that the operator
                   makes for this flow, pods included. More specific metadata, such

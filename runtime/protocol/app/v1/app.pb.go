@@ -626,7 +626,9 @@ type Delivery struct {
 	// max_result_bytes is the largest result that the flow keeps, or 0 if it keeps none.
 	MaxResultBytes uint32 `protobuf:"varint,12,opt,name=max_result_bytes,json=maxResultBytes,proto3" json:"max_result_bytes,omitempty"`
 	// last_attempt says that the flow's limit allows no counted attempt after this one. It is false if that is unknown.
-	LastAttempt   bool `protobuf:"varint,13,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	LastAttempt bool `protobuf:"varint,13,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	// max_log_bytes is how much of the end of an attempt's log the flow keeps. With 0, send no log.
+	MaxLogBytes   uint32 `protobuf:"varint,14,opt,name=max_log_bytes,json=maxLogBytes,proto3" json:"max_log_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -750,6 +752,13 @@ func (x *Delivery) GetLastAttempt() bool {
 		return x.LastAttempt
 	}
 	return false
+}
+
+func (x *Delivery) GetMaxLogBytes() uint32 {
+	if x != nil {
+		return x.MaxLogBytes
+	}
+	return 0
 }
 
 // Header is one of a delivery.
@@ -986,7 +995,12 @@ type Report struct {
 	// checkpoint_no_wait asks for the reply pending at once. The sidecar then stores the newest checkpoint as soon as it can.
 	CheckpointNoWait bool `protobuf:"varint,5,opt,name=checkpoint_no_wait,json=checkpointNoWait,proto3" json:"checkpoint_no_wait,omitempty"`
 	// limits are sent as the attempt starts. A sidecar without the capability limits ignores them.
-	Limits        *Limits `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`
+	Limits *Limits `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`
+	// log is text to append to the attempt's log. It may share a frame with the outcome, and gets no reply.
+	Log []byte `protobuf:"bytes,7,opt,name=log,proto3" json:"log,omitempty"`
+	// log_offset is the position of log's first byte in the whole log. Bytes that the sidecar already has
+	// are ignored, and a gap counts as cut.
+	LogOffset     *int64 `protobuf:"varint,8,opt,name=log_offset,json=logOffset,proto3,oneof" json:"log_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1061,6 +1075,20 @@ func (x *Report) GetLimits() *Limits {
 		return x.Limits
 	}
 	return nil
+}
+
+func (x *Report) GetLog() []byte {
+	if x != nil {
+		return x.Log
+	}
+	return nil
+}
+
+func (x *Report) GetLogOffset() int64 {
+	if x != nil && x.LogOffset != nil {
+		return *x.LogOffset
+	}
+	return 0
 }
 
 // Limits are those of a delivery's task. A field that is 0 keeps the value of the flow or the pool.
@@ -1361,7 +1389,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12 \n" +
 	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12&\n" +
 	"\x0fmax_frame_bytes\x18\x05 \x01(\rR\rmaxFrameBytes\x12\"\n" +
-	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\xbe\x03\n" +
+	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\xe2\x03\n" +
 	"\bDelivery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -1379,7 +1407,8 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"checkpoint\x18\v \x01(\fR\n" +
 	"checkpoint\x12(\n" +
 	"\x10max_result_bytes\x18\f \x01(\rR\x0emaxResultBytes\x12!\n" +
-	"\flast_attempt\x18\r \x01(\bR\vlastAttempt\"0\n" +
+	"\flast_attempt\x18\r \x01(\bR\vlastAttempt\x12\"\n" +
+	"\rmax_log_bytes\x18\x0e \x01(\rR\vmaxLogBytes\"0\n" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"i\n" +
@@ -1398,7 +1427,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\voutput_size\x18\a \x01(\x03R\n" +
 	"outputSize\x12\"\n" +
 	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\x12%\n" +
-	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\"\xb9\x02\n" +
+	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\"\xfe\x02\n" +
 	"\x06Report\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
@@ -1408,8 +1437,12 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"checkpoint\x18\x04 \x01(\fH\x00R\n" +
 	"checkpoint\x88\x01\x01\x12,\n" +
 	"\x12checkpoint_no_wait\x18\x05 \x01(\bR\x10checkpointNoWait\x122\n" +
-	"\x06limits\x18\x06 \x01(\v2\x1a.workpulling.app.v1.LimitsR\x06limitsB\r\n" +
-	"\v_checkpoint\"\xda\x01\n" +
+	"\x06limits\x18\x06 \x01(\v2\x1a.workpulling.app.v1.LimitsR\x06limits\x12\x10\n" +
+	"\x03log\x18\a \x01(\fR\x03log\x12\"\n" +
+	"\n" +
+	"log_offset\x18\b \x01(\x03H\x01R\tlogOffset\x88\x01\x01B\r\n" +
+	"\v_checkpointB\r\n" +
+	"\v_log_offset\"\xda\x01\n" +
 	"\x06Limits\x12!\n" +
 	"\fmax_attempts\x18\x01 \x01(\rR\vmaxAttempts\x121\n" +
 	"\x14timeout_milliseconds\x18\x02 \x01(\rR\x13timeoutMilliseconds\x12@\n" +
