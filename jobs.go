@@ -88,7 +88,8 @@ func (c jobClient) ListKeys(ctx context.Context, limit int) ([]KeyStatus, error)
 	return keys, callError(ctx, err)
 }
 
-// ReadJob returns an unfinished job or a dead letter with its payload, and otherwise ErrFinished.
+// ReadJob returns an unfinished job or a dead letter with its payload, or a success whose input the flow
+// has kept. Otherwise it returns ErrFinished.
 func (c jobClient) ReadJob(ctx context.Context, id string) (Job, error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
@@ -256,6 +257,8 @@ type JobStatus struct {
 	// The other fields are set only by Lookup. Progress is what the running attempt last reported.
 	Progress        Progress
 	CheckpointBytes int
+	// RunningSince is when the running attempt started.
+	RunningSince time.Time
 	// History has the last ten attempts, oldest first.
 	History []FinishedAttempt
 }
@@ -277,6 +280,18 @@ type FinishedAttempt struct {
 	Outcome, Reason string
 	// Output is the first KiB of a failed attempt's answer. It needs the right to read payloads.
 	Output Output
+	// Log needs the same right. It is zero if the attempt logged nothing, or the flow kept no logs.
+	Log Log
+}
+
+// Log is the end of what an attempt printed or logged.
+type Log struct {
+	Text string
+	// Size is the length of the whole log. Cut is set if Text lacks its start.
+	Size int64
+	Cut  bool
+	// NotKept says why there is no text.
+	NotKept string
 }
 
 // Output is a handler's answer.
@@ -356,13 +371,15 @@ func jobStatusOf(job *pb.JobStatus) JobStatus {
 		},
 		StoredAt: timeOf(job.GetStoredAt()), PayloadBytes: int(job.GetPayloadBytes()), CancelRequested: job.GetCancelRequested(),
 		Progress:        Progress{Percent: progress.GetPercent(), Message: progress.GetMessage(), At: timeOf(progress.GetAt())},
-		CheckpointBytes: int(job.GetCheckpointBytes()),
-		Type:            job.GetType(), StartedAt: timeOf(job.GetStartedAt()), EndedAt: timeOf(job.GetEndedAt()),
+		CheckpointBytes: int(job.GetCheckpointBytes()), RunningSince: timeOf(job.GetRunningSince()),
+		Type: job.GetType(), StartedAt: timeOf(job.GetStartedAt()), EndedAt: timeOf(job.GetEndedAt()),
 	}
 	for _, a := range job.GetHistory() {
+		log := a.GetLog()
 		status.History = append(status.History, FinishedAttempt{
 			Number: int(a.GetNumber()), StartedAt: timeOf(a.GetStartedAt()), Duration: a.GetDuration().AsDuration(),
 			Worker: a.GetWorker(), Outcome: a.GetOutcome(), Reason: a.GetReason(), Output: outputOf(a.GetOutput()),
+			Log: Log{Text: log.GetText(), Size: log.GetSize(), Cut: log.GetCut(), NotKept: log.GetNotKept()},
 		})
 	}
 	return status

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -43,6 +44,14 @@ type LimitOptions struct {
 	StartsPerSecond float64
 	// MaxConcurrency is the most jobs that run at once.
 	MaxConcurrency int
+}
+
+// HistoryOptions say what a flow keeps with a job's attempts, for as long as it remembers the job's ID.
+type HistoryOptions struct {
+	// Logs keeps the last 4 KiB that each attempt gave to a [LogHandler], for Lookup.
+	Logs bool
+	// Inputs keeps the headers and payload of a success, for ReadJob, if they fit 4 KiB.
+	Inputs bool
 }
 
 // ResultOptions say which results a flow keeps. The zero value keeps none.
@@ -99,6 +108,8 @@ func (o ProducerOptions) config() delivery.ControllerConfig {
 	config.KeyMaxJobs, config.ExpireRetries, config.NeverPause = o.Keys.MaxJobs, o.ExpireRetries, o.NeverPause
 	config.MaxConcurrency, config.StartsPerSecond = o.Limits.MaxConcurrency, o.Limits.StartsPerSecond
 	config.MaxResultBytes = settings.ResultLimit(int64(o.Results.MaxResultBytes), o.Results.bounds())
+	config.History = history.Settings(o.History)
+	config.DeduplicationWindow = o.DeduplicationWindow
 	config.BackoffMax = durationOr(o.BackoffMax, config.BackoffMax)
 	config.BackoffInitial = durationOr(o.BackoffInitial, min(config.BackoffInitial, config.BackoffMax))
 	config.Heartbeat, config.Deadline = o.liveness(config.Heartbeat, config.Deadline)

@@ -92,6 +92,8 @@ type ProducerOptions struct {
 	Limits LimitOptions
 	// Results keeps what handlers give to SetResult.
 	Results ResultOptions
+	// History keeps the logs and inputs of jobs.
+	History HistoryOptions
 
 	// Logger receives failures and Submit's warning. The zero value discards the failures, and warns through log/slog.
 	Logger logr.Logger

@@ -25,6 +25,7 @@ type appAttempt struct {
 	// saving holds the caller whose checkpoint has no reply yet, so that the next one waits.
 	saving chan chan *appv1.CheckpointReply
 	output protocol.Output // guarded by stream.mu
+	logged int64           // bytes; guarded by stream.mu
 	result endpoint.Result
 }
 
@@ -96,7 +97,11 @@ func (a *appAttempt) queueOutcome() {
 	id := a.delivery.GetId()
 	delete(s.attempts, id)
 	if a.result.Outcome == protocol.Confirmed && a.delivery != nil {
+		unsent := s.reports[id]
 		delete(s.reports, id) // a job that is done needs neither limits nor progress
+		if log := unsent.GetLog(); log != nil {
+			s.reports[id] = &appv1.Report{DeliveryId: id, Log: log, LogOffset: unsent.LogOffset}
+		}
 	}
 	output := a.output.Clip(a.result.Outcome, int(a.delivery.GetMaxResultBytes()))
 	s.outcomes = append(s.outcomes, &appv1.Outcome{
@@ -114,6 +119,17 @@ func (a *appAttempt) report(change func(*appv1.Report)) {
 		}
 		change(a.stream.reports[id])
 	})
+}
+
+// Write appends to the attempt's log. Only the end waits for a slow sidecar.
+func (a *appAttempt) Write(text []byte) (int, error) {
+	a.report(func(r *appv1.Report) {
+		a.logged += int64(len(text))
+		r.Log = append(r.Log, text...)
+		r.Log = r.Log[max(0, len(r.Log)-int(a.delivery.GetMaxLogBytes())):]
+		r.LogOffset = new(a.logged - int64(len(r.Log)))
+	})
+	return len(text), nil
 }
 
 func (a *appAttempt) Drain() *drainnotice.Tracker { return a.stream.drain }

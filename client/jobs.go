@@ -85,8 +85,10 @@ func (f *Flow) Keys(ctx context.Context, limit int) ([]Key, error) {
 func (f *Flow) Job(ctx context.Context, id string) (Job, error) {
 	query := queryOf("include", "batch")
 	job, err := f.lookUp(ctx, access.Viewer, id, query)
-	if err == nil && slices.ContainsFunc(job.History, func(a Attempt) bool { return a.Outcome != stateConfirmed && a.Output == nil }) {
-		// The answers of failed attempts are an extra for those who may read payloads.
+	// An older producer does not say that it has withheld an answer.
+	lacksAnswer := slices.ContainsFunc(job.History, func(a Attempt) bool { return a.Outcome != stateConfirmed && a.Output == nil })
+	if job.Kept.Withheld || lacksAnswer {
+		// Logs and the answers of failed attempts are an extra for those who may read payloads.
 		if withOutput, err := f.lookUp(ctx, access.Admin, job.ID, query); err == nil {
 			return withOutput, nil
 		}
@@ -118,7 +120,8 @@ func (f *Flow) lookUp(ctx context.Context, role access.Role, id string, query ur
 	return decode[Job](f.onJob(ctx, id, request{role: role, query: query, patient: query.Has("wait")}))
 }
 
-// Payload returns the payload of an unfinished job or a dead letter, and otherwise ErrConflict.
+// Payload returns the payload of an unfinished job or a dead letter, or the input that spec.history
+// has kept of a success. Otherwise it returns ErrConflict.
 func (f *Flow) Payload(ctx context.Context, id string) (Content, error) {
 	return f.onJob(ctx, id, request{role: access.Admin, path: "/payload"})
 }

@@ -66,6 +66,8 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		doc.ResultRetentionSec = int64(results.RetentionSeconds)
 		doc.ResultsMaxBytes, doc.MaxResultBytes = results.MaxBytes, results.MaxResultBytes
 	}
+	doc.KeepLogs = spec.History.Logs == v1alpha1.SwitchEnabled
+	doc.KeepInputs = spec.History.Inputs == v1alpha1.SwitchEnabled
 	// A deletion removes the schedules, and so cancels their waiting jobs. Retain keeps all for the next flow.
 	if flow.DeletionTimestamp == nil || spec.DeletionPolicy == v1alpha1.DeletionRetain {
 		for _, s := range spec.Schedules {

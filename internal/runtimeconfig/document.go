@@ -21,10 +21,11 @@ const (
 	CanSuspendDispatch = "suspend-dispatch"
 	CanRunSchedules    = "periodic-jobs"
 	CanKeyByType       = "key-by-type"
+	CanKeepHistory     = "history"
 )
 
 // ProducerCapabilities are those that this release reports besides its queue's.
-var ProducerCapabilities = []string{CanSuspendDispatch, CanRunSchedules, CanKeyByType}
+var ProducerCapabilities = []string{CanSuspendDispatch, CanRunSchedules, CanKeyByType, CanKeepHistory}
 
 // Producer is the document of a producer sidecar. Zero values mean the API's default unless said otherwise.
 type Producer struct {
@@ -106,6 +107,9 @@ type Producer struct {
 	ResultRetentionSec int64 `json:"resultRetentionSeconds,omitempty"`
 	ResultsMaxBytes    int64 `json:"resultsMaxBytes,omitempty"`
 	MaxResultBytes     int64 `json:"maxResultBytes,omitempty"`
+	// KeepLogs and KeepInputs are spec.history.
+	KeepLogs   bool `json:"keepLogs,omitempty"`
+	KeepInputs bool `json:"keepInputs,omitempty"`
 }
 
 // Schedule is one of spec.schedules. A hash of its JSON detects edits, so a new field needs omitempty.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -73,6 +74,10 @@ type ControllerConfig struct {
 	WakeAhead time.Duration
 	// MaxResultBytes is the largest result that is kept (0 = keep none).
 	MaxResultBytes int
+	// History says what is kept with each attempt (nothing).
+	History history.Settings
+	// DeduplicationWindow is that of the queue, and so how long History takes room there (10 min).
+	DeduplicationWindow time.Duration
 	// Callbacks stores a queue.Callback with each outcome (off).
 	Callbacks bool
 	// LastSlotAfter lets a job whose abandoned try still runs take the last slot of an idle flow, once

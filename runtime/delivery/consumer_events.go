@@ -3,6 +3,7 @@ package delivery
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -151,6 +152,9 @@ type (
 		Run      RunID
 		Flow     string
 		Delivery protocol.Delivery
+		// Log is nil unless the flow keeps logs. The host writes to it at any time, so that a line costs
+		// no event. The Consumer only copies it into the settlement.
+		Log *history.Log
 	}
 	// CancelHandler asks the host to give up waiting politely (the attempt is past its timeout and abandoned). The slot stays
 	// taken until HandlerDone.

@@ -154,6 +154,8 @@ type Progress struct {
 	// Worker is the name of the pod that holds the job. Running is true once it reported the start.
 	Worker  string
 	Running bool
+	// RunningSince is when this Controller learnt of the start. It needs Running.
+	RunningSince Now
 	// LastFailure is the zero value if the job has not failed under this Controller.
 	LastFailure Failure
 	// NextTry is when the job's back-off ends, or 0 if it is not in one.
@@ -180,6 +182,7 @@ func (c *Controller) Progress(ref queue.JobRef) Progress {
 	}
 	if j.place == bound {
 		p.Worker, p.Running = j.binding.worker.PodName, j.workerSeq <= j.binding.started
+		p.RunningSince = j.startedAt
 		if r := j.binding.reports[j.workerSeq]; r != nil {
 			p.Reported, p.ReportedAt, p.HasReported = r.progress, r.progressAt, r.progressed
 		}

@@ -65,7 +65,7 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 		p.outOfMemoryUntil = now + outOfMemoryFor
 	}
 	s.reportAttempt(now, j, p, &m)
-	plain := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0 && !s.keepsResults()
+	plain := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0 && !s.keepsResults() && !s.cfg.History.Any()
 	if plain || !s.capabilities.Has(protocol.CanInspect) {
 		return
 	}
@@ -82,6 +82,9 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 	}
 	if m.Output != nil && m.Outcome != protocol.Confirmed {
 		attempt.Output = m.Output.Clip(m.Outcome, 0)
+	}
+	if s.cfg.History.Any() {
+		attempt.Output = s.withHistory(now, attempt.Output, &m)
 	}
 	if endedWithWorker(j, m) && s.causes.holdAttempt(j, p, attempt) {
 		j.hasHistory = true

@@ -48,6 +48,7 @@ type run struct {
 	declared       *TaskLimits  // nil until the handler declares limits
 	reports        *reports     // nil until the handler reports something
 	outcome        *heldOutcome // nil until the handler has ended
+	recording      *recording   // nil unless the flow keeps logs or inputs
 }
 
 // identity tells two jobs apart that bear the same MessageID: one that was submitted anew after its id was forgotten, or to a
@@ -126,7 +127,7 @@ func (c *Consumer) start(now Now, e *entry) {
 	if !c.startedTimer.armed() {
 		c.timers.set(c.startedTimer, now+startReport)
 	}
-	c.group.todo.start(StartHandler{Run: r.id, Flow: c.flow, Delivery: d})
+	c.group.todo.start(StartHandler{Run: r.id, Flow: c.flow, Delivery: d, Log: r.record(&d)})
 }
 
 // take begins a run, in the memory of one that has ended if there is any.
@@ -187,6 +188,7 @@ func (c *Consumer) abandon(now Now, r *run) {
 	}
 	said := protocol.Settlement{Outcome: protocol.Abandoned, Reason: reason, Duration: now - r.startedAt}
 	r.addLimits(&said)
+	r.addHistory(&said)
 	if e := r.entry; e != nil {
 		r.entry = nil
 		c.detached++
@@ -239,6 +241,7 @@ func (c *Consumer) settleRun(now Now, r *run, ev HandlerDone, endedAt Now) {
 	// An app may react to a cancellation by closing its connection, which is no crash.
 	said.Interrupted = (said.Interrupted || ev.Interrupted) && outcome == protocol.Nacked && !r.cancelled
 	said.OutOfMemory = ev.OutOfMemory
+	r.addHistory(&said)
 	if outcome == protocol.Nacked {
 		r.addLimits(&said)
 	}

@@ -38,6 +38,8 @@ type settler struct {
 	timingOutPool string
 	delays        delayMonitor
 	failedCalls   failedCalls
+	// The allowances are separate, so that successes cannot crowd out the logs of failures.
+	successAllowance, failureAllowance allowance
 
 	confirmed, deadLettered, nacked, abandoned, handedBack uint64 // see Stats
 	cancelled, expired, resultsOmitted, excused            uint64 // likewise

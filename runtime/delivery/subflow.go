@@ -17,7 +17,7 @@ type subflow struct {
 	next     int64 // everything below it was started or settled
 	started  int64 // the highest sequence whose handler was started
 	demand   int64 // RequestUpTo
-	// outputBytes is the size of the outputs in settlements that are not taken over.
+	// outputBytes is the size of the outputs, logs and inputs in settlements that are not taken over.
 	outputBytes int
 
 	spare container.FreeList[entry]
@@ -215,6 +215,7 @@ func (c *Consumer) take(now Now, seq int64) {
 	case e.state == settledEntry:
 		s.held--
 		s.settled--
+		s.outputBytes -= e.settlement.History.Bytes()
 		if out := e.settlement.Output; out != nil {
 			s.outputBytes -= len(out.Body)
 		}
@@ -259,6 +260,7 @@ func (c *Consumer) settleWith(now Now, e *entry, s protocol.Settlement) {
 	s.WorkerSeq, s.MessageID, s.Attempt, s.Reason = d.WorkerSeq, d.Job.MessageID, d.Attempt, protocol.ClipReason(s.Reason)
 	e.settlement = s
 	c.sub.settled++
+	c.sub.outputBytes += s.History.Bytes()
 	if s.Output != nil {
 		c.sub.outputBytes += len(s.Output.Body)
 	}

@@ -125,6 +125,12 @@ func (w *writeBatcher) hasRoomForFailure() bool {
 	return w.withinResultsShare(w.historyBytes) && w.historyBytes <= maxUnwrittenHistory
 }
 
+// hasRoomForLog reports whether a log or an input may wait for a write. They get only half of the room
+// for history, so that they delay no failure.
+func (w *writeBatcher) hasRoomForLog() bool {
+	return w.withinResultsShare(2*w.historyBytes) && 2*w.historyBytes <= maxUnwrittenHistory
+}
+
 // written takes note that an operation is durable.
 func (s *settler) written(now Now, op settleOp) {
 	j := op.job

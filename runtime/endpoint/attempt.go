@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -17,6 +18,7 @@ type attempt struct {
 	workerCtx context.Context //nolint:containedctx // the parent of inner
 	host      *Worker
 	run       delivery.RunID
+	log       *history.Log
 	onEnd     func() // from a Starter; belongs to the loop
 
 	mu    sync.Mutex

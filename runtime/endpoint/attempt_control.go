@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -66,6 +67,14 @@ func (t Attempt) SetOutput(output protocol.Output) {
 	t.a.mu.Lock()
 	defer t.a.mu.Unlock()
 	t.a.output = &output
+}
+
+// Log returns the attempt's log, or nil if the flow keeps none.
+func (t Attempt) Log() *history.Log {
+	if t.a == nil {
+		return nil
+	}
+	return t.a.log
 }
 
 // ReportProgress replaces the job's progress. The producer hears of it at most once a second.

@@ -60,6 +60,9 @@ func (jq *jobQueries) progress(ctx context.Context, ref queue.JobRef) (JobProgre
 	}
 	start := jq.loop.wallStart()
 	progress := JobProgress{Worker: state.Worker, Running: state.Running, Phase: listed.Phase, BlockedBy: listed.BlockedBy}
+	if state.Running {
+		progress.RunningSince = start.Add(state.RunningSince)
+	}
 	if state.HasReported {
 		progress.Reported = ReportedProgress{Progress: state.Reported, At: start.Add(state.ReportedAt)}
 	}

@@ -92,6 +92,8 @@ type JobProgress struct {
 	// Worker is the name of the pod that holds the job. Running is true once it reported the start.
 	Worker  string
 	Running bool
+	// RunningSince is when this producer learnt of the start, or the zero time.
+	RunningSince time.Time
 	// LastFailure, LastWorker and FailedAt say why, where and when the latest try failed.
 	LastFailure, LastWorker string
 	FailedAt                time.Time

@@ -44,6 +44,7 @@ func (p *Producer) buildParts() {
 	})
 	p.queue.tasks = newTaskRecorder(m)
 	p.queue.tasks.configure(o.Config)
+	p.history.Store(new(o.Config.History))
 	p.compactor = compactor{maintenance: m, onRegressed: p.QueueAnswers}
 	p.orphans = orphanTracker{maintenance: m, minAge: o.OrphanAge, countEvery: o.OrphansEvery}
 	p.room = roomWatcher{maintenance: m, controllerState: state, step: p.step}

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtime/tracing"
@@ -119,6 +120,7 @@ type Producer struct {
 	refused       transport.Refusals
 	lastConn      atomic.Uint64
 	streamTimeout atomic.Int64 // time.Duration, see SetStreamTimeout
+	history       atomic.Pointer[history.Settings]
 
 	compactor   compactor
 	orphans     orphanTracker
@@ -252,10 +254,14 @@ func (p *Producer) end() {
 func (p *Producer) Reconfigure(config delivery.ControllerConfig) {
 	p.loop.post(func() {
 		p.config = config
+		p.history.Store(&config.History)
 		p.queue.tasks.configure(config)
 		p.step(delivery.Reconfigure{Config: config})
 	})
 }
+
+// History returns what the flow is configured to keep with each attempt.
+func (p *Producer) History() history.Settings { return *p.history.Load() }
 
 // SetIntake sets whether new jobs are taken and whether stored jobs are dispatched.
 func (p *Producer) SetIntake(intake delivery.SetIntake) {

@@ -1,6 +1,10 @@
 package protocol
 
-import "time"
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/internal/base/history"
+)
 
 // Incarnation names one process start of one sidecar: a container restart keeps the pod UID and changes
 // the boot nonce.
@@ -297,6 +301,8 @@ type Settlement struct {
 	// Output is nil for a success unless the delivery had a MaxResultBytes, and for a failure without
 	// an answer. It is also nil if the handler has omitted its result, and Reason then says why.
 	Output *Output
+	// History is nil unless the delivery asked for it. Its receiver applies the bounds.
+	History *history.Parts
 }
 
 // Backoff bounds the growing wait after a failed attempt. A field that is 0 keeps the flow's value.
@@ -331,6 +337,8 @@ type Delivery struct {
 	// LastAttempt says that the flow's limit allows no counted attempt after this one. Producers up to
 	// the release 83b9bf36 never set it.
 	LastAttempt bool
+	// History says what the settlement should carry.
+	History history.Settings
 	// Ticket lets the worker claim the job at a later registration.
 	Ticket Ticket
 	Job    Job

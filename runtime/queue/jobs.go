@@ -50,6 +50,7 @@ type Attempt struct {
 	Outcome protocol.Outcome
 	Reason  string
 	// Output is the start of a failed attempt's answer. It is as confidential as the payload.
+	// In a flow that keeps logs or inputs, it also holds those, and its content type is opaque.
 	Output protocol.Output
 }
 

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/base/posix"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -46,7 +47,8 @@ type connection struct {
 	jobURL string
 	token  token
 
-	handler *HTTP // of the current request
+	handler *HTTP        // of the current request
+	log     *history.Log // likewise; may be nil
 
 	received int  // bytes
 	used     bool // it has been idle
@@ -201,6 +203,7 @@ func (c *connection) parseAnswer(maxResultBytes int) (result endpoint.Result, re
 		}
 		c.limit.N = math.MaxInt64
 		body, size, whole := c.readBody(answer, maxResultBytes)
+		c.takeLog(answer)
 		if !whole {
 			return endpoint.Result{
 				Outcome: protocol.Nacked, Reason: "the handler's answer broke off", Interrupted: true, AskedReplacement: asksReplacement(answer),

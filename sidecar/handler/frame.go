@@ -3,6 +3,7 @@ package handler
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
@@ -45,6 +46,9 @@ func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duratio
 	out.TimeoutMilliseconds = milliseconds(left)
 	out.Checkpoint = d.Job.Checkpoint
 	out.MaxResultBytes = uint32(d.MaxResultBytes)
+	if d.History.Logs {
+		out.MaxLogBytes = history.MaxLogBytes
+	}
 }
 
 // milliseconds rounds up, so that a short time does not become none.

@@ -154,6 +154,7 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 		}
 		used := c.used
 		c.handler = h
+		c.log = endpoint.AttemptOf(ctx).Log()
 		result, reusable, err := c.exchangeOrDisconnect(ctx, h.DisconnectAfter(), &d)
 		h.reports.remove(c)
 		if reusable {

@@ -95,6 +95,7 @@ func (s *reportServer) listen(host string) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /{token}/limits", s.putLimits)
 	mux.HandleFunc("POST /{token}/progress", s.postProgress)
+	mux.HandleFunc("POST /{token}/log", s.postLog)
 	mux.HandleFunc("GET /{token}/checkpoint", s.getCheckpoint)
 	mux.HandleFunc("PUT /{token}/checkpoint", s.putCheckpoint)
 	mux.HandleFunc("GET /{token}/cancellation", s.awaitCancellation)

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -86,6 +87,9 @@ func (c *connection) appendHead(to []byte, d *protocol.Delivery) (head []byte, o
 	to = appendHeader(to, HeaderRedelivered, strconv.FormatBool(d.Redelivered))
 	if d.LastAttempt {
 		to = appendHeader(to, headerLastAttempt, "true")
+	}
+	if d.History.Logs {
+		to = appendHeader(to, headerMaxLogBytes, strconv.Itoa(history.MaxLogBytes))
 	}
 	if flow := c.handler.flow; flow != "" {
 		to = appendHeader(to, headerFlow, Attribute(flow))

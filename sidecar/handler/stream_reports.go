@@ -30,6 +30,11 @@ type checkpoints struct {
 // report applies one report of the app. An error ends the stream.
 func (st *stream) report(report *appv1.Report) error {
 	control, err := st.acceptReport(report)
+	if report.LogOffset != nil {
+		_, _ = control.Log().WriteAt(report.GetLog(), report.GetLogOffset()) // it never fails
+	} else {
+		_, _ = control.Log().Write(report.GetLog()) // likewise
+	}
 	// These calls may wait for the worker's loop, so they hold no lock.
 	if limits := report.GetLimits(); limits != nil {
 		control.DeclareLimits(limitsOf(limits))

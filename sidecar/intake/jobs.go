@@ -100,7 +100,7 @@ func (i *Intake) lookUp(w http.ResponseWriter, r *http.Request, s jobs.Service) 
 		return err
 	}
 	view := detailView(job)
-	view.Warning = s.Warning(r.Context(), job.JobDetails)
+	view.Warning = s.Warning(r.Context(), job.JobDetails.JobDetails)
 	if r.URL.Query().Get("include") == "batch" {
 		view.Batch = s.BatchOf(r.Context(), job.JobRef)
 	}

@@ -34,16 +34,18 @@ func summaryView(job endpoint.JobSummary) jobjson.Job {
 }
 
 // detailView returns the JSON view of a single job, with more fields than summaryView.
-func detailView(job endpoint.JobDetails) jobjson.Job {
-	view := summaryView(jobs.SummaryOf(job))
+func detailView(job jobs.Record) jobjson.Job {
+	view := summaryView(jobs.SummaryOf(job.JobDetails))
+	view.Kept = job.Kept
+	view.RunningSince = displayTime(job.RunningSince)
 	view.Running, view.NextTry, view.CheckpointBytes = job.Running, displayTime(job.NextTry), job.CheckpointBytes
 	view.RetriesEnd = displayTime(job.RetriesEnd)
 	view.LastFailure = jobjson.Failure{Reason: job.LastFailure, Worker: job.LastWorker, At: displayTime(job.FailedAt)}
 	view.Progress = jobjson.Progress{Percent: job.Reported.Percent, Message: job.Reported.Message, At: displayTime(job.Reported.At)}
-	for _, a := range job.History {
+	for i, a := range job.History {
 		attempt := jobjson.Attempt{
 			Number: a.Number, StartedAt: displayTime(a.StartedAt), DurationSeconds: seconds(a.Duration),
-			Worker: a.Worker, Outcome: a.Outcome.String(), Reason: a.Reason,
+			Worker: a.Worker, Outcome: a.Outcome.String(), Reason: a.Reason, Log: job.Logs[i],
 		}
 		if body := a.Output.Body; len(body) > 0 {
 			attempt.Output = &jobjson.Output{ContentType: a.Output.ContentType, Size: a.Output.Size, Text: string(body)}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -69,6 +70,7 @@ func (q *boundedQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue
 		for i := range batch.Checkpoints {
 			bytes += len(batch.Checkpoints[i].Data)
 		}
+		q.fitLogs(&batch)
 		q.fitFailures(&batch)
 	}
 	if bytes > 0 {
@@ -80,6 +82,26 @@ func (q *boundedQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue
 		}
 	}
 	return q.lazyQueue.Apply(ctx, epoch, batch)
+}
+
+// fitLogs leaves out logs and inputs before they take a Memory queue's room for jobs and reasons.
+func (q *boundedQueue) fitLogs(batch *queue.Batch) {
+	bytes := 0
+	for i := range batch.History {
+		if output := history.Output(batch.History[i].Output); output.Packed() {
+			bytes += len(output.Body)
+		}
+	}
+	if bytes == 0 || q.budget.Admit(int64(bytes), logsPercent) {
+		return
+	}
+	q.budget.Throttle("history")
+	batch.History = slices.Clone(batch.History)
+	for i := range batch.History {
+		answer, parts := history.Split(history.Output(batch.History[i].Output))
+		parts.Drop(history.NoMemory)
+		batch.History[i].Output = protocol.Output(history.Pack(answer, parts))
+	}
 }
 
 // fitFailures leaves out the history and the reasons of failed attempts if a Memory queue has no room

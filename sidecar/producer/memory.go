@@ -45,6 +45,8 @@ const (
 	// New jobs are refused while the heap is above this percentage of its limit. The rest is for the
 	// buffers that fill when the backlog drains, and for garbage.
 	newJobsPercent = 65
+	// A Memory queue keeps no logs or inputs above logsPercent.
+	logsPercent = 55
 	// A Memory queue keeps no details of failures above failuresPercent.
 	failuresPercent = 75
 	// A load ends above loadPercent, which it checks every loadCheckRows. A backlog that was admitted

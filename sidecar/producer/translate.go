@@ -3,6 +3,7 @@ package producer
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/producer/queuespec"
 	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -47,6 +48,8 @@ func controllerConfig(document runtimeconfig.Producer) delivery.ControllerConfig
 		StartsPerSecond:      document.StartsPerSecond,
 		WakeAhead:            seconds(document.WakeAheadSec),
 		MaxResultBytes:       maxResult(document),
+		History:              history.Settings{Logs: document.KeepLogs, Inputs: document.KeepInputs},
+		DeduplicationWindow:  deduplication(document),
 		Callbacks:            document.CallbackURL != "" && !document.NoJobCallbacks,
 	}.WithDefaults()
 }

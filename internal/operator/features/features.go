@@ -48,6 +48,7 @@ func Used(flow *v1alpha1.WorkPullingFlowSpec, pools ...v1alpha1.WorkerPool) []Fe
 	}
 	keyByType := flow.Keys != nil && flow.Keys.DefaultKey == v1alpha1.DefaultKeyType
 	expiresRetries := flow.Redelivery.AfterExpiry == v1alpha1.ExpiryDeadLetter
+	history := flow.History.Logs == v1alpha1.SwitchEnabled || flow.History.Inputs == v1alpha1.SwitchEnabled
 	return slices.DeleteFunc([]Feature{
 		{Field: "spec.keys", set: flow.Keys != nil, Queue: protocol.CanSchedule},
 		{Field: "spec.keys.maxJobs", set: flow.Keys != nil && flow.Keys.MaxJobs > 0, Queue: protocol.CanSchedule, producer: limitsKeysAndRetries},
@@ -60,6 +61,7 @@ func Used(flow *v1alpha1.WorkPullingFlowSpec, pools ...v1alpha1.WorkerPool) []Fe
 		{Field: "spec.limits", set: flow.Limits != nil, Queue: protocol.CanSchedule},
 		{Field: "spec.wakeAheadSeconds", set: flow.WakeAheadSeconds > 0, Queue: protocol.CanSchedule},
 		{Field: "spec.results", set: flow.Results != nil, Queue: protocol.CanKeepResults, Workers: protocol.CanKeepResults},
+		{Field: "spec.history", set: history, Queue: protocol.CanInspect, producer: runtimeconfig.CanKeepHistory},
 		{Field: "spec.callback", set: flow.Callback.URL != "", Queue: protocol.CanCallBack},
 		{Field: "spec.suspendDispatch", set: flow.SuspendDispatch == v1alpha1.SwitchEnabled, producer: runtimeconfig.CanSuspendDispatch},
 	}, func(f Feature) bool { return !f.set })

@@ -3,9 +3,9 @@ package jobs
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -13,8 +13,8 @@ import (
 )
 
 // LookUp describes a job, after waiting for up to wait for it to finish. It finds a job for as long
-// as its id or its result is kept. The answers of failed attempts need the right to read payloads.
-func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) (endpoint.JobDetails, error) {
+// as its id or its result is kept. Logs and the answers of failed attempts need the right to read payloads.
+func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) (Record, error) {
 	want := parts{details: true, summary: true, partial: true}
 	job, err := s.record(ctx, want, ids...)
 	if err == nil && wait > 0 && job.Status == queue.StatusStored {
@@ -24,7 +24,7 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 		job, err = s.record(ctx, want, job.MessageID)
 	}
 	if err != nil {
-		return endpoint.JobDetails{}, err
+		return Record{}, err
 	}
 	// Inspect has the progress only of a stored job. A dead letter has a last failure too.
 	if job.Phase == "" && job.Status != queue.StatusConfirmed {
@@ -33,14 +33,18 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 	if job.Status != queue.StatusDeadLettered {
 		job.LastFailure = cmp.Or(job.LastFailure, job.Reason)
 	}
-	hasOutput := func(a queue.Attempt) bool { return len(a.Output.Body) > 0 }
-	if slices.ContainsFunc(job.History, hasOutput) && s.Caller.check(transport.VerbReadPayload) != nil {
-		job.History = slices.Clone(job.History)
+	if s.Producer != nil {
+		settings := s.Producer.History()
+		job.Kept = jobjson.Kept{Logs: settings.Logs, Inputs: settings.Inputs}
+	}
+	if job.confidential() && s.Caller.check(transport.VerbReadPayload) != nil {
+		job.Kept.Withheld = true
+		clear(job.Logs)
 		for i := range job.History {
 			job.History[i].Output = protocol.Output{}
 		}
 	}
-	return job.JobDetails, nil
+	return job, nil
 }
 
 // SummaryOf returns the part of a job's details that a list has too.

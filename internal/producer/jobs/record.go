@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -16,6 +18,11 @@ import (
 // result, the summary and the batch's member.
 type Record struct {
 	endpoint.JobDetails
+	// Logs has the log of each attempt in History, or nil. Only LookUp sets Kept.
+	Logs []*jobjson.Log
+	Kept jobjson.Kept
+	// input is that of a success. It leaves only through Payload, which logs its reader.
+	input history.Part
 	// forgotten is set if the row is gone, so that the id is free again.
 	forgotten bool
 	result    *queue.StoredResult // nil if none is kept
@@ -80,6 +87,7 @@ func (s Service) readRow(ctx context.Context, want parts, id string) (job Record
 		}
 	}
 	job.JobDetails, err = s.Flow.Inspect(ctx, id)
+	job.splitHistory()
 	timedOut := errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil
 	switch {
 	case want.partial && errors.Is(err, endpoint.ErrUnavailable) && !timedOut:

@@ -65,16 +65,20 @@ func (s *Server) GetJob(ctx context.Context, r *pb.GetJobRequest) (*pb.JobStatus
 		return nil, err
 	}
 	job, err := service.LookUp(ctx, 0, r.GetMessageId())
-	status := statusOf(SummaryOf(job))
+	status := statusOf(SummaryOf(job.JobDetails))
+	status.RunningSince = timestamp(job.RunningSince)
 	status.CheckpointBytes = int64(job.CheckpointBytes)
 	if reported := job.Reported; !reported.At.IsZero() {
 		status.Progress = &pb.ReportedProgress{Percent: reported.Percent, Message: reported.Message, At: timestamp(reported.At)}
 	}
-	for _, a := range job.History {
+	for i, a := range job.History {
 		status.History = append(status.History, &pb.FinishedAttempt{
 			Number: int32(a.Number), StartedAt: timestamp(a.StartedAt), Duration: durationpb.New(a.Duration),
 			Worker: a.Worker, Outcome: a.Outcome.String(), Reason: a.Reason, Output: outputOf(a.Output),
 		})
+		if log := job.Logs[i]; log != nil {
+			status.History[i].Log = &pb.AttemptLog{Text: log.Text, Size: log.Size, Cut: log.Cut, NotKept: log.NotKept}
+		}
 	}
 	return status, err
 }

@@ -66,18 +66,19 @@ func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// Payload returns an unfinished job or a dead letter as it was submitted, and logs who read it.
+// Payload returns an unfinished job, a dead letter or a kept input as it was submitted, and logs who read it.
 func (s Service) Payload(ctx context.Context, ids ...string) (protocol.Job, queue.JobRef, error) {
 	job, err := s.find(ctx, transport.VerbReadPayload, ids)
 	if err != nil {
 		return protocol.Job{}, queue.JobRef{}, err
 	}
 	stored, err := s.Producer.ReadJob(ctx, job.StoreSeq)
+	if errors.Is(err, endpoint.ErrNotFound) {
+		stored, err = s.keptInput(ctx, job)
+	}
 	switch {
 	case errors.As(err, new(*queue.DamagedError)):
 		err = &Error{Damaged, "the job's payload cannot be read", job.JobRef}
-	case errors.Is(err, endpoint.ErrNotFound):
-		err = &Error{AlreadyFinished, "the job has finished, and its payload is no longer stored", job.JobRef}
 	case err != nil:
 	case stored.MessageID != job.MessageID: // the queue was restored between the two reads
 		err = endpoint.ErrNotFound

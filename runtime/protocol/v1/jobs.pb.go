@@ -338,8 +338,10 @@ type JobStatus struct {
 	Type string `protobuf:"bytes,19,opt,name=type,proto3" json:"type,omitempty"`
 	// started_at is that of the successful attempt. A finished job has type, worker and these times only
 	// while its summary is kept.
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	StartedAt *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	EndedAt   *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// running_since is when the running attempt started. A list does not set it.
+	RunningSince  *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=running_since,json=runningSince,proto3" json:"running_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +523,13 @@ func (x *JobStatus) GetEndedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *JobStatus) GetRunningSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RunningSince
+	}
+	return nil
+}
+
 // ReportedProgress is what the running attempt last reported.
 type ReportedProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -592,7 +601,9 @@ type FinishedAttempt struct {
 	Outcome string `protobuf:"bytes,5,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Reason  string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	// output is the first KiB of a failed attempt's answer.
-	Output        *JobOutput `protobuf:"bytes,7,opt,name=output,proto3" json:"output,omitempty"`
+	Output *JobOutput `protobuf:"bytes,7,opt,name=output,proto3" json:"output,omitempty"`
+	// log is absent if the attempt logged nothing, or the flow kept no logs. Like output, it needs read-payload.
+	Log           *AttemptLog `protobuf:"bytes,8,opt,name=log,proto3" json:"log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -676,6 +687,84 @@ func (x *FinishedAttempt) GetOutput() *JobOutput {
 	return nil
 }
 
+func (x *FinishedAttempt) GetLog() *AttemptLog {
+	if x != nil {
+		return x.Log
+	}
+	return nil
+}
+
+// AttemptLog is the end of what an attempt printed or logged.
+type AttemptLog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Text  string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	// size is the length of the whole log. cut says that text lacks its start.
+	Size int64 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Cut  bool  `protobuf:"varint,3,opt,name=cut,proto3" json:"cut,omitempty"`
+	// not_kept says why there is no text.
+	NotKept       string `protobuf:"bytes,4,opt,name=not_kept,json=notKept,proto3" json:"not_kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptLog) Reset() {
+	*x = AttemptLog{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptLog) ProtoMessage() {}
+
+func (x *AttemptLog) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
+func (*AttemptLog) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AttemptLog) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *AttemptLog) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *AttemptLog) GetCut() bool {
+	if x != nil {
+		return x.Cut
+	}
+	return false
+}
+
+func (x *AttemptLog) GetNotKept() string {
+	if x != nil {
+		return x.NotKept
+	}
+	return ""
+}
+
 // JobOutput is a handler's answer.
 type JobOutput struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -689,7 +778,7 @@ type JobOutput struct {
 
 func (x *JobOutput) Reset() {
 	*x = JobOutput{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +790,7 @@ func (x *JobOutput) String() string {
 func (*JobOutput) ProtoMessage() {}
 
 func (x *JobOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +803,7 @@ func (x *JobOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutput.ProtoReflect.Descriptor instead.
 func (*JobOutput) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobOutput) GetContentType() string {
@@ -762,7 +851,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +863,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +876,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JobFilter) GetState() string {
@@ -848,7 +937,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +949,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +962,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsRequest) GetFilter() *JobFilter {
@@ -896,7 +985,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +997,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1010,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobStatus {
@@ -955,7 +1044,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1056,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1069,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListKeysRequest) GetLimit() int32 {
@@ -999,7 +1088,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1100,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1113,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListKeysResponse) GetKeys() []*KeyStatus {
@@ -1049,7 +1138,7 @@ type KeyStatus struct {
 
 func (x *KeyStatus) Reset() {
 	*x = KeyStatus{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1061,7 +1150,7 @@ func (x *KeyStatus) String() string {
 func (*KeyStatus) ProtoMessage() {}
 
 func (x *KeyStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1074,7 +1163,7 @@ func (x *KeyStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyStatus.ProtoReflect.Descriptor instead.
 func (*KeyStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *KeyStatus) GetKey() string {
@@ -1121,7 +1210,7 @@ type GetPayloadRequest struct {
 
 func (x *GetPayloadRequest) Reset() {
 	*x = GetPayloadRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1222,7 @@ func (x *GetPayloadRequest) String() string {
 func (*GetPayloadRequest) ProtoMessage() {}
 
 func (x *GetPayloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1235,7 @@ func (x *GetPayloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPayloadRequest.ProtoReflect.Descriptor instead.
 func (*GetPayloadRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{16}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetPayloadRequest) GetMessageId() string {
@@ -1166,7 +1255,7 @@ type GetPayloadResponse struct {
 
 func (x *GetPayloadResponse) Reset() {
 	*x = GetPayloadResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1267,7 @@ func (x *GetPayloadResponse) String() string {
 func (*GetPayloadResponse) ProtoMessage() {}
 
 func (x *GetPayloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1280,7 @@ func (x *GetPayloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPayloadResponse.ProtoReflect.Descriptor instead.
 func (*GetPayloadResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{17}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetPayloadResponse) GetHeaders() map[string]string {
@@ -1219,7 +1308,7 @@ type GetResultRequest struct {
 
 func (x *GetResultRequest) Reset() {
 	*x = GetResultRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1320,7 @@ func (x *GetResultRequest) String() string {
 func (*GetResultRequest) ProtoMessage() {}
 
 func (x *GetResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1333,7 @@ func (x *GetResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResultRequest.ProtoReflect.Descriptor instead.
 func (*GetResultRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{18}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetResultRequest) GetMessageId() string {
@@ -1274,7 +1363,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1375,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1388,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{19}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelJobRequest) GetMessageId() string {
@@ -1338,7 +1427,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1439,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1452,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{20}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelJobResponse) GetCancelled() bool {
@@ -1401,7 +1490,7 @@ type CancelMatchingJobsRequest struct {
 
 func (x *CancelMatchingJobsRequest) Reset() {
 	*x = CancelMatchingJobsRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1502,7 @@ func (x *CancelMatchingJobsRequest) String() string {
 func (*CancelMatchingJobsRequest) ProtoMessage() {}
 
 func (x *CancelMatchingJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1515,7 @@ func (x *CancelMatchingJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMatchingJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelMatchingJobsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{21}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelMatchingJobsRequest) GetFilter() *JobFilter {
@@ -1463,7 +1552,7 @@ type CancelMatchingJobsResponse struct {
 
 func (x *CancelMatchingJobsResponse) Reset() {
 	*x = CancelMatchingJobsResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1564,7 @@ func (x *CancelMatchingJobsResponse) String() string {
 func (*CancelMatchingJobsResponse) ProtoMessage() {}
 
 func (x *CancelMatchingJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1577,7 @@ func (x *CancelMatchingJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMatchingJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelMatchingJobsResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{22}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelMatchingJobsResponse) GetCancelled() int64 {
@@ -1522,7 +1611,7 @@ type RunJobRequest struct {
 
 func (x *RunJobRequest) Reset() {
 	*x = RunJobRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1623,7 @@ func (x *RunJobRequest) String() string {
 func (*RunJobRequest) ProtoMessage() {}
 
 func (x *RunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1636,7 @@ func (x *RunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunJobRequest.ProtoReflect.Descriptor instead.
 func (*RunJobRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{23}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RunJobRequest) GetMessageId() string {
@@ -1572,7 +1661,7 @@ type RunJobResponse struct {
 
 func (x *RunJobResponse) Reset() {
 	*x = RunJobResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1673,7 @@ func (x *RunJobResponse) String() string {
 func (*RunJobResponse) ProtoMessage() {}
 
 func (x *RunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1686,7 @@ func (x *RunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunJobResponse.ProtoReflect.Descriptor instead.
 func (*RunJobResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{24}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{25}
 }
 
 type ListDeadLettersRequest struct {
@@ -1612,7 +1701,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1713,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1726,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{25}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListDeadLettersRequest) GetAfter() int64 {
@@ -1665,7 +1754,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1766,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1779,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{26}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -1725,7 +1814,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1826,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1839,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{27}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeadLetter) GetMessageId() string {
@@ -1814,7 +1903,7 @@ type DeadLetterRequest struct {
 
 func (x *DeadLetterRequest) Reset() {
 	*x = DeadLetterRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[28]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1915,7 @@ func (x *DeadLetterRequest) String() string {
 func (*DeadLetterRequest) ProtoMessage() {}
 
 func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[28]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1928,7 @@ func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*DeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{28}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeadLetterRequest) GetMessageId() string {
@@ -1864,7 +1953,7 @@ type DeadLetterResponse struct {
 
 func (x *DeadLetterResponse) Reset() {
 	*x = DeadLetterResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[29]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +1965,7 @@ func (x *DeadLetterResponse) String() string {
 func (*DeadLetterResponse) ProtoMessage() {}
 
 func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[29]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +1978,7 @@ func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*DeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{29}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{30}
 }
 
 var File_protocol_v1_jobs_proto protoreflect.FileDescriptor
@@ -1916,7 +2005,7 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\fcapabilities\x18\x01 \x03(\tR\fcapabilities\".\n" +
 	"\rGetJobRequest\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\"\xaf\x06\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\"\xf0\x06\n" +
 	"\tJobStatus\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1a\n" +
@@ -1943,11 +2032,12 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\x04type\x18\x13 \x01(\tR\x04type\x129\n" +
 	"\n" +
 	"started_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
-	"\bended_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"r\n" +
+	"\bended_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12?\n" +
+	"\rrunning_since\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampR\frunningSince\"r\n" +
 	"\x10ReportedProgress\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12*\n" +
-	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x98\x02\n" +
+	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xc6\x02\n" +
 	"\x0fFinishedAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x129\n" +
 	"\n" +
@@ -1956,7 +2046,14 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12\x18\n" +
 	"\aoutcome\x18\x05 \x01(\tR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x121\n" +
-	"\x06output\x18\a \x01(\v2\x19.workpulling.v1.JobOutputR\x06output\"V\n" +
+	"\x06output\x18\a \x01(\v2\x19.workpulling.v1.JobOutputR\x06output\x12,\n" +
+	"\x03log\x18\b \x01(\v2\x1a.workpulling.v1.AttemptLogR\x03log\"a\n" +
+	"\n" +
+	"AttemptLog\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x10\n" +
+	"\x03cut\x18\x03 \x01(\bR\x03cut\x12\x19\n" +
+	"\bnot_kept\x18\x04 \x01(\tR\anotKept\"V\n" +
 	"\tJobOutput\x12!\n" +
 	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x12\n" +
@@ -2074,7 +2171,7 @@ func file_protocol_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_protocol_v1_jobs_proto_rawDescData
 }
 
-var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*ReplaceJobRequest)(nil),          // 0: workpulling.v1.ReplaceJobRequest
 	(*ReplaceJobResponse)(nil),         // 1: workpulling.v1.ReplaceJobResponse
@@ -2085,88 +2182,91 @@ var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*JobStatus)(nil),                  // 6: workpulling.v1.JobStatus
 	(*ReportedProgress)(nil),           // 7: workpulling.v1.ReportedProgress
 	(*FinishedAttempt)(nil),            // 8: workpulling.v1.FinishedAttempt
-	(*JobOutput)(nil),                  // 9: workpulling.v1.JobOutput
-	(*JobFilter)(nil),                  // 10: workpulling.v1.JobFilter
-	(*ListJobsRequest)(nil),            // 11: workpulling.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),           // 12: workpulling.v1.ListJobsResponse
-	(*ListKeysRequest)(nil),            // 13: workpulling.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 14: workpulling.v1.ListKeysResponse
-	(*KeyStatus)(nil),                  // 15: workpulling.v1.KeyStatus
-	(*GetPayloadRequest)(nil),          // 16: workpulling.v1.GetPayloadRequest
-	(*GetPayloadResponse)(nil),         // 17: workpulling.v1.GetPayloadResponse
-	(*GetResultRequest)(nil),           // 18: workpulling.v1.GetResultRequest
-	(*CancelJobRequest)(nil),           // 19: workpulling.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),          // 20: workpulling.v1.CancelJobResponse
-	(*CancelMatchingJobsRequest)(nil),  // 21: workpulling.v1.CancelMatchingJobsRequest
-	(*CancelMatchingJobsResponse)(nil), // 22: workpulling.v1.CancelMatchingJobsResponse
-	(*RunJobRequest)(nil),              // 23: workpulling.v1.RunJobRequest
-	(*RunJobResponse)(nil),             // 24: workpulling.v1.RunJobResponse
-	(*ListDeadLettersRequest)(nil),     // 25: workpulling.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 26: workpulling.v1.ListDeadLettersResponse
-	(*DeadLetter)(nil),                 // 27: workpulling.v1.DeadLetter
-	(*DeadLetterRequest)(nil),          // 28: workpulling.v1.DeadLetterRequest
-	(*DeadLetterResponse)(nil),         // 29: workpulling.v1.DeadLetterResponse
-	nil,                                // 30: workpulling.v1.ReplaceJobRequest.HeadersEntry
-	nil,                                // 31: workpulling.v1.GetPayloadResponse.HeadersEntry
-	(StoreVerdict)(0),                  // 32: workpulling.v1.StoreVerdict
-	(*timestamppb.Timestamp)(nil),      // 33: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),        // 34: google.protobuf.Duration
+	(*AttemptLog)(nil),                 // 9: workpulling.v1.AttemptLog
+	(*JobOutput)(nil),                  // 10: workpulling.v1.JobOutput
+	(*JobFilter)(nil),                  // 11: workpulling.v1.JobFilter
+	(*ListJobsRequest)(nil),            // 12: workpulling.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),           // 13: workpulling.v1.ListJobsResponse
+	(*ListKeysRequest)(nil),            // 14: workpulling.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 15: workpulling.v1.ListKeysResponse
+	(*KeyStatus)(nil),                  // 16: workpulling.v1.KeyStatus
+	(*GetPayloadRequest)(nil),          // 17: workpulling.v1.GetPayloadRequest
+	(*GetPayloadResponse)(nil),         // 18: workpulling.v1.GetPayloadResponse
+	(*GetResultRequest)(nil),           // 19: workpulling.v1.GetResultRequest
+	(*CancelJobRequest)(nil),           // 20: workpulling.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),          // 21: workpulling.v1.CancelJobResponse
+	(*CancelMatchingJobsRequest)(nil),  // 22: workpulling.v1.CancelMatchingJobsRequest
+	(*CancelMatchingJobsResponse)(nil), // 23: workpulling.v1.CancelMatchingJobsResponse
+	(*RunJobRequest)(nil),              // 24: workpulling.v1.RunJobRequest
+	(*RunJobResponse)(nil),             // 25: workpulling.v1.RunJobResponse
+	(*ListDeadLettersRequest)(nil),     // 26: workpulling.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 27: workpulling.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 28: workpulling.v1.DeadLetter
+	(*DeadLetterRequest)(nil),          // 29: workpulling.v1.DeadLetterRequest
+	(*DeadLetterResponse)(nil),         // 30: workpulling.v1.DeadLetterResponse
+	nil,                                // 31: workpulling.v1.ReplaceJobRequest.HeadersEntry
+	nil,                                // 32: workpulling.v1.GetPayloadResponse.HeadersEntry
+	(StoreVerdict)(0),                  // 33: workpulling.v1.StoreVerdict
+	(*timestamppb.Timestamp)(nil),      // 34: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 35: google.protobuf.Duration
 }
 var file_protocol_v1_jobs_proto_depIdxs = []int32{
-	30, // 0: workpulling.v1.ReplaceJobRequest.headers:type_name -> workpulling.v1.ReplaceJobRequest.HeadersEntry
-	32, // 1: workpulling.v1.ReplaceJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
-	33, // 2: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
-	33, // 3: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
-	33, // 4: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
+	31, // 0: workpulling.v1.ReplaceJobRequest.headers:type_name -> workpulling.v1.ReplaceJobRequest.HeadersEntry
+	33, // 1: workpulling.v1.ReplaceJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
+	34, // 2: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
+	34, // 3: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
+	34, // 4: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
 	7,  // 5: workpulling.v1.JobStatus.progress:type_name -> workpulling.v1.ReportedProgress
 	8,  // 6: workpulling.v1.JobStatus.history:type_name -> workpulling.v1.FinishedAttempt
-	33, // 7: workpulling.v1.JobStatus.started_at:type_name -> google.protobuf.Timestamp
-	33, // 8: workpulling.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
-	33, // 9: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
-	33, // 10: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
-	34, // 11: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
-	9,  // 12: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
-	33, // 13: workpulling.v1.JobFilter.since:type_name -> google.protobuf.Timestamp
-	10, // 14: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	6,  // 15: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
-	15, // 16: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
-	31, // 17: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
-	34, // 18: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
-	10, // 19: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	10, // 20: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
-	27, // 21: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
-	33, // 22: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
-	3,  // 23: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
-	5,  // 24: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
-	11, // 25: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
-	13, // 26: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
-	16, // 27: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
-	18, // 28: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
-	19, // 29: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
-	21, // 30: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
-	23, // 31: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
-	25, // 32: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
-	28, // 33: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	28, // 34: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	0,  // 35: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
-	4,  // 36: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
-	6,  // 37: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
-	12, // 38: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
-	14, // 39: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
-	17, // 40: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
-	9,  // 41: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
-	20, // 42: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
-	22, // 43: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	24, // 44: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
-	26, // 45: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
-	29, // 46: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	29, // 47: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	1,  // 48: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
-	36, // [36:49] is the sub-list for method output_type
-	23, // [23:36] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	34, // 7: workpulling.v1.JobStatus.started_at:type_name -> google.protobuf.Timestamp
+	34, // 8: workpulling.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	34, // 9: workpulling.v1.JobStatus.running_since:type_name -> google.protobuf.Timestamp
+	34, // 10: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
+	34, // 11: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
+	35, // 12: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
+	10, // 13: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
+	9,  // 14: workpulling.v1.FinishedAttempt.log:type_name -> workpulling.v1.AttemptLog
+	34, // 15: workpulling.v1.JobFilter.since:type_name -> google.protobuf.Timestamp
+	11, // 16: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	6,  // 17: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
+	16, // 18: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
+	32, // 19: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
+	35, // 20: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
+	11, // 21: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	11, // 22: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
+	28, // 23: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
+	34, // 24: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
+	3,  // 25: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
+	5,  // 26: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
+	12, // 27: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
+	14, // 28: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
+	17, // 29: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
+	19, // 30: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
+	20, // 31: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
+	22, // 32: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
+	24, // 33: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
+	26, // 34: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
+	29, // 35: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	29, // 36: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	0,  // 37: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
+	4,  // 38: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
+	6,  // 39: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
+	13, // 40: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
+	15, // 41: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
+	18, // 42: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
+	10, // 43: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
+	21, // 44: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
+	23, // 45: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	25, // 46: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
+	27, // 47: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
+	30, // 48: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	30, // 49: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	1,  // 50: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
+	38, // [38:51] is the sub-list for method output_type
+	25, // [25:38] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_jobs_proto_init() }
@@ -2181,7 +2281,7 @@ func file_protocol_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_jobs_proto_rawDesc), len(file_protocol_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

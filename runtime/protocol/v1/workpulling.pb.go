@@ -2254,7 +2254,8 @@ type Settlement struct {
 	// backoff qualifies a nack or a timeout, if the handler has declared one.
 	Backoff *Backoff `protobuf:"bytes,32,opt,name=backoff,proto3" json:"backoff,omitempty"`
 	// shared_crash qualifies interrupted: the job did not run alone, so only the flow's limits apply.
-	SharedCrash   bool `protobuf:"varint,33,opt,name=shared_crash,json=sharedCrash,proto3" json:"shared_crash,omitempty"`
+	SharedCrash   bool            `protobuf:"varint,33,opt,name=shared_crash,json=sharedCrash,proto3" json:"shared_crash,omitempty"`
+	History       *AttemptHistory `protobuf:"bytes,34,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2394,6 +2395,84 @@ func (x *Settlement) GetSharedCrash() bool {
 	return false
 }
 
+func (x *Settlement) GetHistory() *AttemptHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// AttemptHistory is what a flow's spec.history keeps of an attempt. The sizes are those of the whole.
+type AttemptHistory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// log is the last 4 KiB.
+	Log     []byte `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	LogSize int64  `protobuf:"varint,2,opt,name=log_size,json=logSize,proto3" json:"log_size,omitempty"`
+	// input is that of a success, if it fits 4 KiB: a line "key:value" for each header, an empty line and the payload.
+	Input         []byte `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`
+	InputSize     int64  `protobuf:"varint,4,opt,name=input_size,json=inputSize,proto3" json:"input_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptHistory) Reset() {
+	*x = AttemptHistory{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptHistory) ProtoMessage() {}
+
+func (x *AttemptHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptHistory.ProtoReflect.Descriptor instead.
+func (*AttemptHistory) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *AttemptHistory) GetLog() []byte {
+	if x != nil {
+		return x.Log
+	}
+	return nil
+}
+
+func (x *AttemptHistory) GetLogSize() int64 {
+	if x != nil {
+		return x.LogSize
+	}
+	return 0
+}
+
+func (x *AttemptHistory) GetInput() []byte {
+	if x != nil {
+		return x.Input
+	}
+	return nil
+}
+
+func (x *AttemptHistory) GetInputSize() int64 {
+	if x != nil {
+		return x.InputSize
+	}
+	return 0
+}
+
 // Backoff bounds the growing wait after a failed attempt. A field that is 0 keeps the flow's value.
 type Backoff struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
@@ -2405,7 +2484,7 @@ type Backoff struct {
 
 func (x *Backoff) Reset() {
 	*x = Backoff{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2496,7 @@ func (x *Backoff) String() string {
 func (*Backoff) ProtoMessage() {}
 
 func (x *Backoff) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2509,7 @@ func (x *Backoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backoff.ProtoReflect.Descriptor instead.
 func (*Backoff) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Backoff) GetInitialMilliseconds() int64 {
@@ -2460,7 +2539,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2472,7 +2551,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2485,7 +2564,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Output) GetContentType() string {
@@ -2519,7 +2598,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2610,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2623,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Progress) GetPercent() float64 {
@@ -2578,7 +2657,7 @@ type JobReport struct {
 
 func (x *JobReport) Reset() {
 	*x = JobReport{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2669,7 @@ func (x *JobReport) String() string {
 func (*JobReport) ProtoMessage() {}
 
 func (x *JobReport) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2682,7 @@ func (x *JobReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobReport.ProtoReflect.Descriptor instead.
 func (*JobReport) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JobReport) GetBindingId() string {
@@ -2674,7 +2753,7 @@ type CheckpointAck struct {
 
 func (x *CheckpointAck) Reset() {
 	*x = CheckpointAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2686,7 +2765,7 @@ func (x *CheckpointAck) String() string {
 func (*CheckpointAck) ProtoMessage() {}
 
 func (x *CheckpointAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2699,7 +2778,7 @@ func (x *CheckpointAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointAck.ProtoReflect.Descriptor instead.
 func (*CheckpointAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CheckpointAck) GetBindingId() string {
@@ -2735,7 +2814,7 @@ type CancelJobs struct {
 
 func (x *CancelJobs) Reset() {
 	*x = CancelJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2826,7 @@ func (x *CancelJobs) String() string {
 func (*CancelJobs) ProtoMessage() {}
 
 func (x *CancelJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2839,7 @@ func (x *CancelJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobs.ProtoReflect.Descriptor instead.
 func (*CancelJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelJobs) GetBindingId() string {
@@ -2797,7 +2876,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +2888,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +2901,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Ack) GetBindingId() string {
@@ -2871,7 +2950,7 @@ type SettledAck struct {
 
 func (x *SettledAck) Reset() {
 	*x = SettledAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +2962,7 @@ func (x *SettledAck) String() string {
 func (*SettledAck) ProtoMessage() {}
 
 func (x *SettledAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +2975,7 @@ func (x *SettledAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettledAck.ProtoReflect.Descriptor instead.
 func (*SettledAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SettledAck) GetBindingId() string {
@@ -2935,14 +3014,17 @@ type Delivery struct {
 	// expires_unix_nanoseconds is the job's expiry, or 0 if this delivery is not subject to one.
 	ExpiresUnixNanoseconds int64 `protobuf:"varint,10,opt,name=expires_unix_nanoseconds,json=expiresUnixNanoseconds,proto3" json:"expires_unix_nanoseconds,omitempty"`
 	// last_attempt says that the flow's limit allows no counted attempt after this one.
-	LastAttempt   bool `protobuf:"varint,11,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	LastAttempt bool `protobuf:"varint,11,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	// keep_log and keep_input ask for those parts of Settlement.history.
+	KeepLog       bool `protobuf:"varint,12,opt,name=keep_log,json=keepLog,proto3" json:"keep_log,omitempty"`
+	KeepInput     bool `protobuf:"varint,13,opt,name=keep_input,json=keepInput,proto3" json:"keep_input,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3036,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3049,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Delivery) GetWorkerSeq() int64 {
@@ -3047,6 +3129,20 @@ func (x *Delivery) GetLastAttempt() bool {
 	return false
 }
 
+func (x *Delivery) GetKeepLog() bool {
+	if x != nil {
+		return x.KeepLog
+	}
+	return false
+}
+
+func (x *Delivery) GetKeepInput() bool {
+	if x != nil {
+		return x.KeepInput
+	}
+	return false
+}
+
 type SequencedMessage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BindingId     string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
@@ -3057,7 +3153,7 @@ type SequencedMessage struct {
 
 func (x *SequencedMessage) Reset() {
 	*x = SequencedMessage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3165,7 @@ func (x *SequencedMessage) String() string {
 func (*SequencedMessage) ProtoMessage() {}
 
 func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3178,7 @@ func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SequencedMessage.ProtoReflect.Descriptor instead.
 func (*SequencedMessage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SequencedMessage) GetBindingId() string {
@@ -3109,7 +3205,7 @@ type HandBack struct {
 
 func (x *HandBack) Reset() {
 	*x = HandBack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3217,7 @@ func (x *HandBack) String() string {
 func (*HandBack) ProtoMessage() {}
 
 func (x *HandBack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3230,7 @@ func (x *HandBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandBack.ProtoReflect.Descriptor instead.
 func (*HandBack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HandBack) GetBindingId() string {
@@ -3161,7 +3257,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3269,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3282,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Drain) GetBindingId() string {
@@ -3218,7 +3314,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3230,7 +3326,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3243,7 +3339,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Heartbeat) GetBindingId() string {
@@ -3293,7 +3389,7 @@ type BindingEnded struct {
 
 func (x *BindingEnded) Reset() {
 	*x = BindingEnded{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3305,7 +3401,7 @@ func (x *BindingEnded) String() string {
 func (*BindingEnded) ProtoMessage() {}
 
 func (x *BindingEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3318,7 +3414,7 @@ func (x *BindingEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingEnded.ProtoReflect.Descriptor instead.
 func (*BindingEnded) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *BindingEnded) GetBindingId() string {
@@ -3357,7 +3453,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3465,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3478,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
 }
 
 type CordonIfIdleRequest struct {
@@ -3395,7 +3491,7 @@ type CordonIfIdleRequest struct {
 
 func (x *CordonIfIdleRequest) Reset() {
 	*x = CordonIfIdleRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3503,7 @@ func (x *CordonIfIdleRequest) String() string {
 func (*CordonIfIdleRequest) ProtoMessage() {}
 
 func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3516,7 @@ func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleRequest.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CordonIfIdleRequest) GetExpectedPodUid() string {
@@ -3440,7 +3536,7 @@ type CordonIfIdleReply struct {
 
 func (x *CordonIfIdleReply) Reset() {
 	*x = CordonIfIdleReply{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3548,7 @@ func (x *CordonIfIdleReply) String() string {
 func (*CordonIfIdleReply) ProtoMessage() {}
 
 func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3561,7 @@ func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleReply.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleReply) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CordonIfIdleReply) GetCordoned() bool {
@@ -3497,7 +3593,7 @@ type StartDrainRequest struct {
 
 func (x *StartDrainRequest) Reset() {
 	*x = StartDrainRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3605,7 @@ func (x *StartDrainRequest) String() string {
 func (*StartDrainRequest) ProtoMessage() {}
 
 func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3618,7 @@ func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDrainRequest.ProtoReflect.Descriptor instead.
 func (*StartDrainRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StartDrainRequest) GetExpectedPodUid() string {
@@ -3555,7 +3651,7 @@ type UncordonRequest struct {
 
 func (x *UncordonRequest) Reset() {
 	*x = UncordonRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3663,7 @@ func (x *UncordonRequest) String() string {
 func (*UncordonRequest) ProtoMessage() {}
 
 func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3676,7 @@ func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncordonRequest.ProtoReflect.Descriptor instead.
 func (*UncordonRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UncordonRequest) GetExpectedPodUid() string {
@@ -3617,7 +3713,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3629,7 +3725,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3642,7 +3738,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WorkerStatus) GetPodUid() string {
@@ -3754,7 +3850,7 @@ type ExtendedJob struct {
 
 func (x *ExtendedJob) Reset() {
 	*x = ExtendedJob{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3766,7 +3862,7 @@ func (x *ExtendedJob) String() string {
 func (*ExtendedJob) ProtoMessage() {}
 
 func (x *ExtendedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3779,7 +3875,7 @@ func (x *ExtendedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendedJob.ProtoReflect.Descriptor instead.
 func (*ExtendedJob) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ExtendedJob) GetFlow() string {
@@ -3924,7 +4020,7 @@ type FlowStats struct {
 
 func (x *FlowStats) Reset() {
 	*x = FlowStats{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4032,7 @@ func (x *FlowStats) String() string {
 func (*FlowStats) ProtoMessage() {}
 
 func (x *FlowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4045,7 @@ func (x *FlowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStats.ProtoReflect.Descriptor instead.
 func (*FlowStats) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FlowStats) GetNamespace() string {
@@ -4488,7 +4584,7 @@ type RevisionRecord struct {
 
 func (x *RevisionRecord) Reset() {
 	*x = RevisionRecord{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +4596,7 @@ func (x *RevisionRecord) String() string {
 func (*RevisionRecord) ProtoMessage() {}
 
 func (x *RevisionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +4609,7 @@ func (x *RevisionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevisionRecord.ProtoReflect.Descriptor instead.
 func (*RevisionRecord) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RevisionRecord) GetPool() string {
@@ -4570,7 +4666,7 @@ type BatchSize struct {
 
 func (x *BatchSize) Reset() {
 	*x = BatchSize{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4678,7 @@ func (x *BatchSize) String() string {
 func (*BatchSize) ProtoMessage() {}
 
 func (x *BatchSize) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4595,7 +4691,7 @@ func (x *BatchSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSize.ProtoReflect.Descriptor instead.
 func (*BatchSize) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BatchSize) GetName() string {
@@ -4635,7 +4731,7 @@ type TroubledKeys struct {
 
 func (x *TroubledKeys) Reset() {
 	*x = TroubledKeys{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4647,7 +4743,7 @@ func (x *TroubledKeys) String() string {
 func (*TroubledKeys) ProtoMessage() {}
 
 func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4660,7 +4756,7 @@ func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TroubledKeys.ProtoReflect.Descriptor instead.
 func (*TroubledKeys) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TroubledKeys) GetFailing() string {
@@ -4714,7 +4810,7 @@ type Executions struct {
 
 func (x *Executions) Reset() {
 	*x = Executions{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4726,7 +4822,7 @@ func (x *Executions) String() string {
 func (*Executions) ProtoMessage() {}
 
 func (x *Executions) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4739,7 +4835,7 @@ func (x *Executions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executions.ProtoReflect.Descriptor instead.
 func (*Executions) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Executions) GetCount() uint64 {
@@ -4783,7 +4879,7 @@ type OldSnapshot struct {
 
 func (x *OldSnapshot) Reset() {
 	*x = OldSnapshot{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4795,7 +4891,7 @@ func (x *OldSnapshot) String() string {
 func (*OldSnapshot) ProtoMessage() {}
 
 func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4808,7 +4904,7 @@ func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldSnapshot.ProtoReflect.Descriptor instead.
 func (*OldSnapshot) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OldSnapshot) GetHolder() string {
@@ -4840,7 +4936,7 @@ type VolumeUsage struct {
 
 func (x *VolumeUsage) Reset() {
 	*x = VolumeUsage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4852,7 +4948,7 @@ func (x *VolumeUsage) String() string {
 func (*VolumeUsage) ProtoMessage() {}
 
 func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4865,7 +4961,7 @@ func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeUsage.ProtoReflect.Descriptor instead.
 func (*VolumeUsage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *VolumeUsage) GetSizeBytes() int64 {
@@ -4914,7 +5010,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4926,7 +5022,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4939,7 +5035,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *QueuePosition) GetRecoverNonce() int64 {
@@ -4968,7 +5064,7 @@ type QueueLoss struct {
 
 func (x *QueueLoss) Reset() {
 	*x = QueueLoss{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5076,7 @@ func (x *QueueLoss) String() string {
 func (*QueueLoss) ProtoMessage() {}
 
 func (x *QueueLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5089,7 @@ func (x *QueueLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoss.ProtoReflect.Descriptor instead.
 func (*QueueLoss) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *QueueLoss) GetRecoverNonce() int64 {
@@ -5055,7 +5151,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5163,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5176,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SourceStatus) GetName() string {
@@ -5214,7 +5310,7 @@ type SourceJobs struct {
 
 func (x *SourceJobs) Reset() {
 	*x = SourceJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5226,7 +5322,7 @@ func (x *SourceJobs) String() string {
 func (*SourceJobs) ProtoMessage() {}
 
 func (x *SourceJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5239,7 +5335,7 @@ func (x *SourceJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceJobs.ProtoReflect.Descriptor instead.
 func (*SourceJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SourceJobs) GetUnfinished() int64 {
@@ -5296,7 +5392,7 @@ type SourceConsumer struct {
 
 func (x *SourceConsumer) Reset() {
 	*x = SourceConsumer{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5308,7 +5404,7 @@ func (x *SourceConsumer) String() string {
 func (*SourceConsumer) ProtoMessage() {}
 
 func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5321,7 +5417,7 @@ func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceConsumer.ProtoReflect.Descriptor instead.
 func (*SourceConsumer) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SourceConsumer) GetName() string {
@@ -5361,7 +5457,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5373,7 +5469,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5386,7 +5482,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -5464,7 +5560,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5476,7 +5572,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5489,7 +5585,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -5527,7 +5623,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5539,7 +5635,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5552,7 +5648,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -5589,7 +5685,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5697,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5710,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -5658,7 +5754,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5670,7 +5766,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5683,7 +5779,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -5745,7 +5841,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5757,7 +5853,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5770,7 +5866,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -5891,7 +5987,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5903,7 +5999,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5916,7 +6012,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -5954,7 +6050,7 @@ type WorkerFailure struct {
 
 func (x *WorkerFailure) Reset() {
 	*x = WorkerFailure{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5966,7 +6062,7 @@ func (x *WorkerFailure) String() string {
 func (*WorkerFailure) ProtoMessage() {}
 
 func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5979,7 +6075,7 @@ func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerFailure.ProtoReflect.Descriptor instead.
 func (*WorkerFailure) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WorkerFailure) GetPodUid() string {
@@ -6018,7 +6114,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6030,7 +6126,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6043,7 +6139,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
 }
 
 type MemberStatus struct {
@@ -6060,7 +6156,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6072,7 +6168,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6085,7 +6181,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -6124,7 +6220,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6136,7 +6232,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6149,7 +6245,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{67}
 }
 
 type ScaleMetricsUpdate struct {
@@ -6168,7 +6264,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6180,7 +6276,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6193,7 +6289,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{67}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -6251,7 +6347,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6263,7 +6359,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6276,7 +6372,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{68}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -6532,7 +6628,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vterminating\x18\x14 \x01(\bR\vterminating\x12\x1f\n" +
 	"\vhang_policy\x18\x15 \x01(\tR\n" +
 	"hangPolicy\x12\x18\n" +
-	"\areplace\x18\x1e \x01(\rR\areplace\"\xd4\x04\n" +
+	"\areplace\x18\x1e \x01(\rR\areplace\"\x8e\x05\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +
@@ -6551,7 +6647,14 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x11asked_replacement\x18\x1e \x01(\bR\x10askedReplacement\x12!\n" +
 	"\fmax_attempts\x18\x1f \x01(\x05R\vmaxAttempts\x121\n" +
 	"\abackoff\x18  \x01(\v2\x17.workpulling.v1.BackoffR\abackoff\x12!\n" +
-	"\fshared_crash\x18! \x01(\bR\vsharedCrash\"g\n" +
+	"\fshared_crash\x18! \x01(\bR\vsharedCrash\x128\n" +
+	"\ahistory\x18\" \x01(\v2\x1e.workpulling.v1.AttemptHistoryR\ahistory\"r\n" +
+	"\x0eAttemptHistory\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\fR\x03log\x12\x19\n" +
+	"\blog_size\x18\x02 \x01(\x03R\alogSize\x12\x14\n" +
+	"\x05input\x18\x03 \x01(\fR\x05input\x12\x1d\n" +
+	"\n" +
+	"input_size\x18\x04 \x01(\x03R\tinputSize\"g\n" +
 	"\aBackoff\x121\n" +
 	"\x14initial_milliseconds\x18\x01 \x01(\x03R\x13initialMilliseconds\x12)\n" +
 	"\x10max_milliseconds\x18\x02 \x01(\x03R\x0fmaxMilliseconds\"S\n" +
@@ -6601,7 +6704,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x03R\x04upTo\x12\x14\n" +
-	"\x05above\x18\x03 \x03(\x03R\x05above\"\xa4\x03\n" +
+	"\x05above\x18\x03 \x03(\x03R\x05above\"\xde\x03\n" +
 	"\bDelivery\x12\x1d\n" +
 	"\n" +
 	"worker_seq\x18\x01 \x01(\x03R\tworkerSeq\x12\x1b\n" +
@@ -6617,7 +6720,10 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"checkpoint\x128\n" +
 	"\x18expires_unix_nanoseconds\x18\n" +
 	" \x01(\x03R\x16expiresUnixNanoseconds\x12!\n" +
-	"\flast_attempt\x18\v \x01(\bR\vlastAttempt\"k\n" +
+	"\flast_attempt\x18\v \x01(\bR\vlastAttempt\x12\x19\n" +
+	"\bkeep_log\x18\f \x01(\bR\akeepLog\x12\x1d\n" +
+	"\n" +
+	"keep_input\x18\r \x01(\bR\tkeepInput\"k\n" +
 	"\x10SequencedMessage\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x128\n" +
@@ -6979,7 +7085,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -7007,73 +7113,74 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*Request)(nil),                  // 23: workpulling.v1.Request
 	(*Slots)(nil),                    // 24: workpulling.v1.Slots
 	(*Settlement)(nil),               // 25: workpulling.v1.Settlement
-	(*Backoff)(nil),                  // 26: workpulling.v1.Backoff
-	(*Output)(nil),                   // 27: workpulling.v1.Output
-	(*Progress)(nil),                 // 28: workpulling.v1.Progress
-	(*JobReport)(nil),                // 29: workpulling.v1.JobReport
-	(*CheckpointAck)(nil),            // 30: workpulling.v1.CheckpointAck
-	(*CancelJobs)(nil),               // 31: workpulling.v1.CancelJobs
-	(*Ack)(nil),                      // 32: workpulling.v1.Ack
-	(*SettledAck)(nil),               // 33: workpulling.v1.SettledAck
-	(*Delivery)(nil),                 // 34: workpulling.v1.Delivery
-	(*SequencedMessage)(nil),         // 35: workpulling.v1.SequencedMessage
-	(*HandBack)(nil),                 // 36: workpulling.v1.HandBack
-	(*Drain)(nil),                    // 37: workpulling.v1.Drain
-	(*Heartbeat)(nil),                // 38: workpulling.v1.Heartbeat
-	(*BindingEnded)(nil),             // 39: workpulling.v1.BindingEnded
-	(*GetStatusRequest)(nil),         // 40: workpulling.v1.GetStatusRequest
-	(*CordonIfIdleRequest)(nil),      // 41: workpulling.v1.CordonIfIdleRequest
-	(*CordonIfIdleReply)(nil),        // 42: workpulling.v1.CordonIfIdleReply
-	(*StartDrainRequest)(nil),        // 43: workpulling.v1.StartDrainRequest
-	(*UncordonRequest)(nil),          // 44: workpulling.v1.UncordonRequest
-	(*WorkerStatus)(nil),             // 45: workpulling.v1.WorkerStatus
-	(*ExtendedJob)(nil),              // 46: workpulling.v1.ExtendedJob
-	(*FlowStats)(nil),                // 47: workpulling.v1.FlowStats
-	(*RevisionRecord)(nil),           // 48: workpulling.v1.RevisionRecord
-	(*BatchSize)(nil),                // 49: workpulling.v1.BatchSize
-	(*TroubledKeys)(nil),             // 50: workpulling.v1.TroubledKeys
-	(*Executions)(nil),               // 51: workpulling.v1.Executions
-	(*OldSnapshot)(nil),              // 52: workpulling.v1.OldSnapshot
-	(*VolumeUsage)(nil),              // 53: workpulling.v1.VolumeUsage
-	(*QueuePosition)(nil),            // 54: workpulling.v1.QueuePosition
-	(*QueueLoss)(nil),                // 55: workpulling.v1.QueueLoss
-	(*SourceStatus)(nil),             // 56: workpulling.v1.SourceStatus
-	(*SourceJobs)(nil),               // 57: workpulling.v1.SourceJobs
-	(*SourceConsumer)(nil),           // 58: workpulling.v1.SourceConsumer
-	(*JobCounts)(nil),                // 59: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 60: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 61: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 62: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 63: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 64: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 65: workpulling.v1.FlowStatsAck
-	(*WorkerFailure)(nil),            // 66: workpulling.v1.WorkerFailure
-	(*LookRequest)(nil),              // 67: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 68: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 69: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 70: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 71: workpulling.v1.ScaleNumbers
-	nil,                              // 72: workpulling.v1.Job.HeadersEntry
-	nil,                              // 73: workpulling.v1.FlowStats.ExecutionsEntry
-	(*ScheduleProblem)(nil),          // 74: workpulling.v1.ScheduleProblem
+	(*AttemptHistory)(nil),           // 26: workpulling.v1.AttemptHistory
+	(*Backoff)(nil),                  // 27: workpulling.v1.Backoff
+	(*Output)(nil),                   // 28: workpulling.v1.Output
+	(*Progress)(nil),                 // 29: workpulling.v1.Progress
+	(*JobReport)(nil),                // 30: workpulling.v1.JobReport
+	(*CheckpointAck)(nil),            // 31: workpulling.v1.CheckpointAck
+	(*CancelJobs)(nil),               // 32: workpulling.v1.CancelJobs
+	(*Ack)(nil),                      // 33: workpulling.v1.Ack
+	(*SettledAck)(nil),               // 34: workpulling.v1.SettledAck
+	(*Delivery)(nil),                 // 35: workpulling.v1.Delivery
+	(*SequencedMessage)(nil),         // 36: workpulling.v1.SequencedMessage
+	(*HandBack)(nil),                 // 37: workpulling.v1.HandBack
+	(*Drain)(nil),                    // 38: workpulling.v1.Drain
+	(*Heartbeat)(nil),                // 39: workpulling.v1.Heartbeat
+	(*BindingEnded)(nil),             // 40: workpulling.v1.BindingEnded
+	(*GetStatusRequest)(nil),         // 41: workpulling.v1.GetStatusRequest
+	(*CordonIfIdleRequest)(nil),      // 42: workpulling.v1.CordonIfIdleRequest
+	(*CordonIfIdleReply)(nil),        // 43: workpulling.v1.CordonIfIdleReply
+	(*StartDrainRequest)(nil),        // 44: workpulling.v1.StartDrainRequest
+	(*UncordonRequest)(nil),          // 45: workpulling.v1.UncordonRequest
+	(*WorkerStatus)(nil),             // 46: workpulling.v1.WorkerStatus
+	(*ExtendedJob)(nil),              // 47: workpulling.v1.ExtendedJob
+	(*FlowStats)(nil),                // 48: workpulling.v1.FlowStats
+	(*RevisionRecord)(nil),           // 49: workpulling.v1.RevisionRecord
+	(*BatchSize)(nil),                // 50: workpulling.v1.BatchSize
+	(*TroubledKeys)(nil),             // 51: workpulling.v1.TroubledKeys
+	(*Executions)(nil),               // 52: workpulling.v1.Executions
+	(*OldSnapshot)(nil),              // 53: workpulling.v1.OldSnapshot
+	(*VolumeUsage)(nil),              // 54: workpulling.v1.VolumeUsage
+	(*QueuePosition)(nil),            // 55: workpulling.v1.QueuePosition
+	(*QueueLoss)(nil),                // 56: workpulling.v1.QueueLoss
+	(*SourceStatus)(nil),             // 57: workpulling.v1.SourceStatus
+	(*SourceJobs)(nil),               // 58: workpulling.v1.SourceJobs
+	(*SourceConsumer)(nil),           // 59: workpulling.v1.SourceConsumer
+	(*JobCounts)(nil),                // 60: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 61: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 62: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 63: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 64: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 65: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 66: workpulling.v1.FlowStatsAck
+	(*WorkerFailure)(nil),            // 67: workpulling.v1.WorkerFailure
+	(*LookRequest)(nil),              // 68: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 69: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 70: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 71: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 72: workpulling.v1.ScaleNumbers
+	nil,                              // 73: workpulling.v1.Job.HeadersEntry
+	nil,                              // 74: workpulling.v1.FlowStats.ExecutionsEntry
+	(*ScheduleProblem)(nil),          // 75: workpulling.v1.ScheduleProblem
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
 	23, // 1: workpulling.v1.WorkerFrame.request:type_name -> workpulling.v1.Request
-	32, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
-	37, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
-	38, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	29, // 5: workpulling.v1.WorkerFrame.report:type_name -> workpulling.v1.JobReport
+	33, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
+	38, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
+	39, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	30, // 5: workpulling.v1.WorkerFrame.report:type_name -> workpulling.v1.JobReport
 	18, // 6: workpulling.v1.ControllerFrame.registration_ack:type_name -> workpulling.v1.RegistrationAck
 	22, // 7: workpulling.v1.ControllerFrame.registration_refused:type_name -> workpulling.v1.RegistrationRefused
-	35, // 8: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
-	33, // 9: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
-	36, // 10: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
-	38, // 11: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	39, // 12: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
+	36, // 8: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
+	34, // 9: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
+	37, // 10: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
+	39, // 11: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	40, // 12: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
 	20, // 13: workpulling.v1.ControllerFrame.claims_ended:type_name -> workpulling.v1.ClaimsEnded
-	31, // 14: workpulling.v1.ControllerFrame.cancel:type_name -> workpulling.v1.CancelJobs
-	30, // 15: workpulling.v1.ControllerFrame.checkpoint_ack:type_name -> workpulling.v1.CheckpointAck
+	32, // 14: workpulling.v1.ControllerFrame.cancel:type_name -> workpulling.v1.CancelJobs
+	31, // 15: workpulling.v1.ControllerFrame.checkpoint_ack:type_name -> workpulling.v1.CheckpointAck
 	11, // 16: workpulling.v1.ProducerFrame.produced:type_name -> workpulling.v1.Produced
 	13, // 17: workpulling.v1.ProducerFrame.stored_ack:type_name -> workpulling.v1.StoredAck
 	7,  // 18: workpulling.v1.ProducerFrame.batch:type_name -> workpulling.v1.ProducerBatch
@@ -7086,71 +7193,72 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	72, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	73, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
 	1,  // 32: workpulling.v1.Claim.state:type_name -> workpulling.v1.ClaimState
-	27, // 33: workpulling.v1.Claim.output:type_name -> workpulling.v1.Output
+	28, // 33: workpulling.v1.Claim.output:type_name -> workpulling.v1.Output
 	19, // 34: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
 	21, // 35: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
 	24, // 36: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
 	2,  // 37: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
-	27, // 38: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
-	26, // 39: workpulling.v1.Settlement.backoff:type_name -> workpulling.v1.Backoff
-	28, // 40: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
-	25, // 41: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
-	24, // 42: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
-	9,  // 43: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
-	34, // 44: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
-	24, // 45: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
-	45, // 46: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	46, // 47: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
-	64, // 48: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	62, // 49: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	63, // 50: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	61, // 51: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	60, // 52: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	59, // 53: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	56, // 54: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
-	54, // 55: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
-	55, // 56: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
-	53, // 57: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
-	52, // 58: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	73, // 59: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
-	50, // 60: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
-	49, // 61: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
-	48, // 62: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
-	74, // 63: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
-	57, // 64: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	58, // 65: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	66, // 66: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	71, // 67: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	71, // 68: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	51, // 69: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 70: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 71: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	40, // 72: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	41, // 73: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	43, // 74: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	44, // 75: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	67, // 76: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	47, // 77: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	69, // 78: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 79: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 80: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	45, // 81: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	42, // 82: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	45, // 83: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	45, // 84: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	68, // 85: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	65, // 86: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	70, // 87: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	79, // [79:88] is the sub-list for method output_type
-	70, // [70:79] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	28, // 38: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
+	27, // 39: workpulling.v1.Settlement.backoff:type_name -> workpulling.v1.Backoff
+	26, // 40: workpulling.v1.Settlement.history:type_name -> workpulling.v1.AttemptHistory
+	29, // 41: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
+	25, // 42: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
+	24, // 43: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
+	9,  // 44: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
+	35, // 45: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
+	24, // 46: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
+	46, // 47: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
+	47, // 48: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
+	65, // 49: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	63, // 50: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	64, // 51: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	62, // 52: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	61, // 53: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	60, // 54: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	57, // 55: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	55, // 56: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
+	56, // 57: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
+	54, // 58: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
+	53, // 59: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
+	74, // 60: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
+	51, // 61: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
+	50, // 62: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
+	49, // 63: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
+	75, // 64: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
+	58, // 65: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	59, // 66: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	67, // 67: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	72, // 68: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	72, // 69: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	52, // 70: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 71: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 72: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	41, // 73: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	42, // 74: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	44, // 75: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	45, // 76: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	68, // 77: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	48, // 78: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	70, // 79: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 80: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 81: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	46, // 82: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	43, // 83: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	46, // 84: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	46, // 85: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	69, // 86: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	66, // 87: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	71, // 88: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	80, // [80:89] is the sub-list for method output_type
+	71, // [71:80] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -7191,16 +7299,16 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_DeliveryConfirmed)(nil),
 		(*GrantFrame_Batch)(nil),
 	}
-	file_protocol_v1_workpulling_proto_msgTypes[40].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[53].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[55].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[41].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[54].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[56].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   71,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

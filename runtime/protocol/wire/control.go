@@ -3,6 +3,7 @@ package wire
 import (
 	"slices"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -65,4 +66,21 @@ func decodeCancel(m *pb.CancelJobs) (protocol.ToWorker, error) {
 	}
 	return protocol.CancelJobs{BindingID: m.GetBindingId(), WorkerSeqs: m.GetWorkerSeqs(), Force: m.GetForce()},
 		checkSeqs("cancelled sequences", m.GetWorkerSeqs())
+}
+
+func encodeHistory(p *history.Parts) *pb.AttemptHistory {
+	if p == nil {
+		return nil
+	}
+	return &pb.AttemptHistory{Log: p.Log.Data, LogSize: p.Log.Size, Input: p.Input.Data, InputSize: p.Input.Size}
+}
+
+func decodeHistory(h *pb.AttemptHistory) *history.Parts {
+	if h == nil {
+		return nil
+	}
+	return &history.Parts{
+		Log:   history.Part{Data: h.GetLog(), Size: h.GetLogSize()},
+		Input: history.Part{Data: h.GetInput(), Size: h.GetInputSize()},
+	}
 }

@@ -62,6 +62,8 @@ func (f *controllerFrames) sequence(m protocol.SequencedMessage) {
 func encodeDelivery(out *pb.Delivery, d *protocol.Delivery) {
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.WorkerSeq, d.StoreSeq, int32(d.Attempt), d.Redelivered
 	out.LastAttempt = d.LastAttempt
+	out.KeepLog = d.History.Logs
+	out.KeepInput = d.History.Inputs
 	out.StartWithinMilliseconds, out.MaxResultBytes = milliseconds(d.StartWithin), int32(d.MaxResultBytes)
 	out.Checkpoint, out.ExpiresUnixNanoseconds = d.Job.Checkpoint, 0
 	if !d.Expires.IsZero() {
@@ -207,6 +209,8 @@ func decodeDelivery(out *protocol.Delivery, d *pb.Delivery) {
 	job := d.GetJob()
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.GetWorkerSeq(), d.GetStoreSeq(), int(d.GetAttempt()), d.GetRedelivered()
 	out.LastAttempt = d.GetLastAttempt()
+	out.History.Logs = d.GetKeepLog()
+	out.History.Inputs = d.GetKeepInput()
 	out.Job.MessageID, out.Job.Headers, out.Job.Payload = job.GetMessageId(), job.GetHeaders(), job.GetPayload()
 	out.Job.Checkpoint, out.MaxResultBytes = d.GetCheckpoint(), int(d.GetMaxResultBytes())
 	if at := d.GetExpiresUnixNanoseconds(); at != 0 {

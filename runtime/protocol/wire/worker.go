@@ -76,6 +76,9 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		if s.Output != nil {
 			cost += len(s.Output.ContentType) + len(s.Output.Body) + 30
 		}
+		if s.History != nil {
+			cost += s.History.Bytes() + 40
+		}
 		if s.Backoff != nil {
 			cost += 30
 		}
@@ -90,6 +93,7 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		out.OutOfMemory, out.AskedReplacement, out.MaxAttempts = s.OutOfMemory, s.AskedReplacement, s.MaxAttempts
 		out.DurationMilliseconds, out.Output = milliseconds(s.Duration), encodeOutput(s.Output)
 		out.SharedCrash = s.SharedCrash
+		out.History = encodeHistory(s.History)
 		if b := s.Backoff; b != nil {
 			out.Backoff = &pb.Backoff{InitialMilliseconds: milliseconds(b.Initial), MaxMilliseconds: milliseconds(b.Max)}
 		}
@@ -184,6 +188,7 @@ func decodeSettlement(s *pb.Settlement) (protocol.Settlement, error) {
 		Reason: protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
 		Duration: ran, Output: decodeOutput(s.GetOutput()), Drained: s.GetDrained(), OutOfMemory: s.GetOutOfMemory(),
 		AskedReplacement: s.GetAskedReplacement(), MaxAttempts: s.GetMaxAttempts(), Backoff: backoff, SharedCrash: s.GetSharedCrash(),
+		History: decodeHistory(s.GetHistory()),
 	}
 	return out, out.Validate()
 }

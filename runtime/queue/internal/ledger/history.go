@@ -6,21 +6,22 @@ import (
 	"math"
 	"slices"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// MergeHistory returns the latest queue.MaxHistory attempts of history and a, without changing
-// history. The order is by start and number, so a repeat adds nothing even if it is too old to be
+// MergeHistory returns the latest queue.MaxHistory attempts of earlier and a, without changing
+// earlier. The order is by start and number, so a repeat adds nothing even if it is too old to be
 // found.
-func MergeHistory(history []queue.Attempt, a queue.Attempt) []queue.Attempt {
-	at, found := slices.BinarySearchFunc(history, a, func(a, b queue.Attempt) int {
+func MergeHistory(earlier []queue.Attempt, a queue.Attempt) []queue.Attempt {
+	at, found := slices.BinarySearchFunc(earlier, a, func(a, b queue.Attempt) int {
 		return cmp.Or(a.StartedAt.Compare(b.StartedAt), cmp.Compare(a.Number, b.Number))
 	})
 	if found {
-		return history
+		return earlier
 	}
-	merged := slices.Concat(history[:at], []queue.Attempt{a}, history[at:])
+	merged := slices.Concat(earlier[:at], []queue.Attempt{a}, earlier[at:])
 	return merged[max(0, len(merged)-queue.MaxHistory):]
 }
 
@@ -29,7 +30,11 @@ func MergeHistory(history []queue.Attempt, a queue.Attempt) []queue.Attempt {
 func cutAttempt(a queue.Attempt) queue.Attempt {
 	a.Number, a.StartedAt, a.Duration = min(max(a.Number, 0), math.MaxInt32), clamp(a.StartedAt), max(a.Duration, 0)
 	a.Worker, a.Reason, a.Outcome = cut(a.Worker, protocol.MaxIDBytes), CutText(a.Reason), max(a.Outcome, 0)
-	a.Output = copyOutput(a.Output, protocol.MaxFailureOutputBytes)
+	limit := protocol.MaxFailureOutputBytes
+	if history.Output(a.Output).Packed() {
+		limit += history.MaxLogBytes + history.MaxInputBytes
+	}
+	a.Output = copyOutput(a.Output, limit)
 	return a
 }
 

@@ -51,7 +51,7 @@ const (
 	importBatchBytes = 4 << 20
 	// importEntryBytes estimates the memory of one record without its texts.
 	importEntryBytes   = 512
-	importAttemptBytes = protocol.MaxReasonBytes + protocol.MaxFailureOutputBytes
+	importAttemptBytes = protocol.MaxReasonBytes
 )
 
 // ImportBatches validates the records of a snapshot and passes them to write in batches of bounded
@@ -83,6 +83,9 @@ func ImportBatches(ctx context.Context, s queue.Snapshot, write func([]Imported)
 		batch = append(batch, Imported{change.After, r.Job(), historyOf(&r), extended(&r)})
 		bytes += importEntryBytes + len(r.MessageID) + len(r.Reason) + len(r.Payload) + len(r.Checkpoint) + len(r.Submitter) +
 			len(r.History)*importAttemptBytes
+		for i := range r.History {
+			bytes += len(r.History[i].Output.Body)
+		}
 		for key, value := range r.Headers {
 			bytes += len(key) + len(value)
 		}

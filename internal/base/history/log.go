@@ -1,0 +1,70 @@
+package history
+
+import (
+	"bytes"
+	"strings"
+	"sync"
+	"unicode/utf8"
+)
+
+// maxOffset keeps a log's size from overflowing, also as a number in JSON.
+const maxOffset = 1 << 52
+
+// Log keeps the last MaxLogBytes of a running attempt's log. It is safe for concurrent use, and
+// its writes never fail. A nil Log discards them.
+type Log struct {
+	mu   sync.Mutex
+	tail []byte
+	size int64
+}
+
+// Write appends text.
+func (l *Log) Write(text []byte) (int, error) {
+	if l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.add(text)
+	}
+	return len(text), nil
+}
+
+// WriteAt appends what is new of the text at an offset. After a gap, the earlier text counts as cut.
+func (l *Log) WriteAt(text []byte, offset int64) (int, error) {
+	if l == nil || len(text) == 0 || offset < 0 || offset > maxOffset {
+		return len(text), nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if offset > l.size {
+		l.tail = l.tail[:0]
+		l.size = offset
+	}
+	l.add(text[min(l.size-offset, int64(len(text))):])
+	return len(text), nil
+}
+
+func (l *Log) add(text []byte) {
+	l.size += int64(len(text))
+	text = last(text, MaxLogBytes)
+	l.tail = append(last(l.tail, MaxLogBytes-len(text)), text...)
+}
+
+// Part returns a copy of the log so far.
+func (l *Log) Part() Part {
+	if l == nil {
+		return Part{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return Part{Data: bytes.Clone(l.tail), Size: l.size}
+}
+
+// Text returns a log as valid UTF-8, and whether its start is cut off.
+func (p Part) Text() (text string, cut bool) {
+	data := p.Data
+	cut = len(data) > 0 && p.Size > int64(len(data))
+	for cut && len(data) > 1 && !utf8.RuneStart(data[0]) {
+		data = data[1:]
+	}
+	return strings.ToValidUTF8(string(data), "\uFFFD"), cut
+}
