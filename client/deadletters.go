@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,7 +38,7 @@ type DeadLetterFilter struct {
 
 // query returns what a producer can check, which for ID, Group and Key is more than the filter matches.
 func (f DeadLetterFilter) query() url.Values {
-	shared, _, _ := strings.Cut(groupOf(f.Group), wildcard)
+	shared, _, _ := strings.Cut(f.Group, wildcard)
 	query := queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timeText(f.From), "to", timeText(f.To))
 	if f.Type != "" {
 		query.Set("type", f.Type)
@@ -55,9 +54,10 @@ func timeText(at time.Time) string {
 	return at.UTC().Format(time.RFC3339Nano)
 }
 
-// DeadLetterGroup counts the dead letters whose reasons differ only in numbers and ids.
+// DeadLetterGroup counts the dead letters whose reasons differ only in numbers and ids. A status, such
+// as 404 or 503, separates groups.
 type DeadLetterGroup struct {
-	// Reason has a * for each number and id, unless all reasons of the group are equal.
+	// Reason has a * for each other number and id, unless all reasons of the group are equal.
 	Reason string `json:"reason"`
 	Count  int    `json:"count"`
 	// Latest is the newest dead letter of the group.
@@ -71,31 +71,6 @@ type DeadLetterBreakdown struct {
 	// or the producer is too old to say.
 	Types map[string]int `json:"types,omitempty"`
 }
-
-const wildcard = "*"
-
-var (
-	// statusPrefix matches the start of a reason whose number tells errors apart.
-	statusPrefix = regexp.MustCompile(`^the (handler answered|command [a-z ]+) \d+`)
-	// reasonWord is ASCII, because a number in a script without spaces would take its sentence along.
-	reasonWord = regexp.MustCompile(`[-/]?[[:alnum:]]+((://|[-_.@/|+]+)[[:alnum:]]+)*`)
-)
-
-// groupOf replaces the numbers, ids, addresses and paths in a reason with wildcards. Applying it to
-// its own result changes nothing.
-func groupOf(reason string) string {
-	status := statusPrefix.FindString(reason)
-	return status + reasonWord.ReplaceAllStringFunc(reason[len(status):], func(word string) string {
-		if strings.ContainsAny(word, "0123456789@") || strings.Count(word, "/") > 1 {
-			return wildcard
-		}
-		return word
-	})
-}
-
-// inGroup reports whether a reason belongs to the group of a name. A name with numbers or ids stands
-// for that reason alone, so that nobody drops more than they have typed.
-func inGroup(reason, name string) bool { return reason == name || groupOf(reason) == name }
 
 // DeadLetters returns one page of dead letters. Its after and limit are those of Jobs.
 func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (Page[DeadLetter], error) {
@@ -176,32 +151,14 @@ func (f *Flow) DeadLetterGroups(ctx context.Context, filter DeadLetterFilter) ([
 
 // DeadLetterBreakdowns is DeadLetterGroups, and also counts each group by type.
 func (f *Flow) DeadLetterBreakdowns(ctx context.Context, filter DeadLetterFilter) ([]DeadLetterBreakdown, error) {
-	var groups []DeadLetterBreakdown
-	index := map[string]int{}
+	groups := grouping{index: map[string]int{}}
 	err := f.eachPage(ctx, filter, func(letters []DeadLetter) error {
 		for _, letter := range letters {
-			group := groupOf(letter.Reason)
-			i, known := index[group]
-			if !known {
-				i, index[group] = len(groups), len(groups)
-				groups = append(groups, DeadLetterBreakdown{DeadLetterGroup{Reason: letter.Reason}, map[string]int{}})
-			} else if groups[i].Reason != letter.Reason {
-				groups[i].Reason = group
-			}
-			groups[i].Types[cmp.Or(letter.Type, jobjson.DefaultType)]++
-			if groups[i].Count++; !letter.Since.Before(groups[i].Latest.Since) {
-				groups[i].Latest = letter
-			}
+			groups.addLetter(letter)
 		}
 		return nil
 	})
-	for i, group := range groups {
-		if group.Types[jobjson.DefaultType] == group.Count {
-			groups[i].Types = nil
-		}
-	}
-	slices.SortStableFunc(groups, func(a, b DeadLetterBreakdown) int { return cmp.Compare(b.Count, a.Count) })
-	return groups, err
+	return groups.result(), err
 }
 
 // Redrive gives the matching dead letters new attempts, and returns how many. An empty filter
