@@ -427,6 +427,9 @@ const (
 	// ReasonScheduleInvalid: one of spec.schedules has a wrong expression or time zone,
 	// and stores no jobs.
 	ReasonScheduleInvalid = "ScheduleInvalid"
+	// ReasonScheduleStepTooLarge: a step of a cron expression exceeds its field, as in
+	// `*/120` minutes, which runs hourly. Only `workpulling status` shows it.
+	ReasonScheduleStepTooLarge = "ScheduleStepTooLarge"
 	// ReasonScheduleHeldUp: a schedule is overdue, because its previous job is unfinished
 	// or the next one cannot be stored.
 	ReasonScheduleHeldUp = "ScheduleHeldUp"

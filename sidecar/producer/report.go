@@ -41,7 +41,9 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 			out.Volume = volumeUsage(m.dataDir, unused, document, stats)
 			out.LargestBatches = m.largestBatches()
 		}
-		out.ScheduleProblems = m.schedules().Report().Problems
+		scheduled := m.schedules().Report()
+		out.ScheduleProblems = scheduled.Problems
+		out.ScheduleWarnings = scheduled.Warnings
 		out.Sources = m.sources.statuses()
 		completing := document.BatchCallbacks && m.batchMayComplete(stats) // first, because it becomes a callback
 		callbacks := m.callbackStatus()

@@ -28,6 +28,16 @@ func invalidSchedule(s *protocolv1.FlowStats) Problem {
 	return Problem{}
 }
 
+// oversizedStep sets no condition, because the schedule runs as it would in a crontab.
+func oversizedStep(s *protocolv1.FlowStats) Problem {
+	warnings := s.GetScheduleWarnings()
+	if len(warnings) == 0 {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonScheduleStepTooLarge, warnings[0].GetInvalid(), "use everySeconds, or a larger unit as in \"0 */2 * * *\"").
+		Causing("schedule " + warnings[0].GetName() + " runs more often than its step suggests")
+}
+
 func (f Flow) heldUpSchedule(s *protocolv1.FlowStats) Problem {
 	for _, p := range s.GetScheduleProblems() {
 		if p.GetInvalid() != "" {

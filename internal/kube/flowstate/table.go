@@ -57,6 +57,7 @@ var table = []row{
 	{reasons: []string{v1alpha1.ReasonResultsEvicted}, condition: v1alpha1.ConditionQueueAvailable, find: anyFlow(evictedResults)},
 	{ofSource: anyFlow(setAside)},
 	{ofSource: anyFlow(SettingNotApplied)},
+	{find: anyFlow(oversizedStep)},
 }
 
 // anyFlow adapts a function that needs no settings.

@@ -15,7 +15,7 @@ type Schedule struct {
 	LastJob   string    `json:"lastJob,omitempty"`
 	LastAt    time.Time `json:"lastAt,omitzero"`
 	LastState string    `json:"lastState,omitempty"`
-	// Problem says why the schedule is invalid or held up.
+	// Problem says why the schedule is invalid, is held up, or runs more often than it seems to.
 	Problem string `json:"problem,omitempty"`
 }
 

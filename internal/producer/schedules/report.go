@@ -22,6 +22,7 @@ const (
 type Report struct {
 	Schedules []jobjson.Schedule
 	Problems  []*protocolv1.ScheduleProblem
+	Warnings  []*protocolv1.ScheduleProblem
 	// WantedSlots counts the due jobs for which only a worker can make room.
 	WantedSlots int
 }
@@ -43,10 +44,13 @@ func (r *Runner) publish(rules []rule) {
 			Name: rule.Name, Type: rule.Type, When: rule.describe(), Next: e.next(), Problem: flowstate.ScheduleCause(problem),
 			LastJob: e.record.Last.ID, LastAt: e.record.Last.At, LastState: e.record.Last.Status,
 		}
-		report.Schedules = append(report.Schedules, view)
 		if view.Problem != "" {
 			report.Problems = append(report.Problems, problem)
+		} else if rule.warning != "" {
+			view.Problem = rule.warning
+			report.Warnings = append(report.Warnings, &protocolv1.ScheduleProblem{Name: rule.Name, Invalid: rule.warning})
 		}
+		report.Schedules = append(report.Schedules, view)
 		if e.lacksRoom() && e.flow.Dispatch {
 			report.WantedSlots++
 		}

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
-	_ "time/tzdata" // the runtime's image has no zone files
 
 	"github.com/robfig/cron/v3"
 
@@ -22,6 +19,7 @@ type rule struct {
 	runtimeconfig.Schedule
 	version string // changes with every edit
 	invalid error
+	warning string             // why a valid rule runs more often than it seems to
 	fields  *cron.SpecSchedule // nil for a fixed period
 }
 
@@ -31,30 +29,10 @@ func newRule(s runtimeconfig.Schedule) rule {
 	if s.EverySec <= 0 {
 		r.fields, r.invalid = parseCron(s.Cron, s.TimeZone)
 	}
+	if r.fields != nil {
+		r.warning = oversizedStep(s.Cron)
+	}
 	return r
-}
-
-func parseCron(expression, timeZone string) (*cron.SpecSchedule, error) {
-	zone, err := time.LoadLocation(timeZone)
-	if err != nil || timeZone == "Local" {
-		return nil, fmt.Errorf("timeZone %q is not an IANA name such as Europe/Paris", timeZone)
-	}
-	if strings.Contains(expression, "TZ=") { // the library panics on some of these
-		return nil, errors.New("cron names a time zone, which belongs in timeZone")
-	}
-	parsed, err := cron.ParseStandard(expression)
-	if err != nil {
-		return nil, fmt.Errorf("cron %q: %w", expression, err)
-	}
-	fields, ok := parsed.(*cron.SpecSchedule)
-	if !ok {
-		return nil, errors.New("cron has a fixed period, which belongs in everySeconds")
-	}
-	if fields.Minute == 0 || fields.Next(time.Unix(0, 0).UTC()).IsZero() { // without a minute, Next would try each of five years
-		return nil, fmt.Errorf("cron %q matches no date", expression)
-	}
-	fields.Location = zone
-	return fields, nil
 }
 
 func (r rule) removed() bool { return r.version == "" }

@@ -36,11 +36,33 @@ func TestClockChanges(t *testing.T) {
 
 func TestInvalidRules(t *testing.T) {
 	for _, s := range []schedule{
-		{}, {Cron: "TZ=UTC"}, {Cron: "@every 1s"}, {Cron: "0 0 30 2 *"}, {Cron: ", * * * *"}, {Cron: "61 * * * *"},
+		{}, {Cron: "TZ=UTC"}, {Cron: "@every 1s"}, {Cron: "0 0 30 2 *"}, {Cron: ", * * * *"}, {Cron: "61 * * * *"}, {Cron: "0 0 * * 8"}, {Cron: "0 0 * * 1-7/0"},
 		{Cron: "@daily", TimeZone: "Local"}, {Cron: "@daily", TimeZone: "Paris"},
 	} {
 		if newRule(s).invalid == nil {
 			t.Errorf("%+v is accepted", s)
+		}
+	}
+}
+
+func TestSundayIsAlso7(t *testing.T) {
+	for days, same := range map[string]string{
+		"7": "0", "6,7": "0,6", "5-7": "0,5,6", "FRI-7": "0,5,6", "1-7/2": "0,1,3,5", "2-7/2": "2,4,6", "0-7": "0-6", "7-7": "0", "1-6/7": "1",
+	} {
+		got := newRule(schedule{Cron: "7 7 7 7 " + days})
+		if want := newRule(schedule{Cron: "7 7 7 7 " + same}); got.invalid != nil || *got.fields != *want.fields {
+			t.Errorf("%s: got %+v, want the days %s", days, got, same)
+		}
+	}
+}
+
+func TestAStepBeyondItsFieldRunsWithAWarning(t *testing.T) {
+	for cron, want := range map[string]bool{
+		"*/120 * * * *": true, "0 1,*/48 * * *": true, "0 0 */45 * *": true, "0 0 * * 1-7/14": true,
+		"*/60 * * * *": false, "0 */24 * */12 *": false, "@daily": false,
+	} {
+		if r := newRule(schedule{Cron: cron}); r.invalid != nil || (r.warning != "") != want {
+			t.Errorf("%s: got %+v", cron, r)
 		}
 	}
 }
@@ -57,6 +79,7 @@ func TestPayloads(t *testing.T) {
 func FuzzRule(f *testing.F) {
 	f.Add("30 2 * * *", "Europe/Paris", uint32(0))
 	f.Add("*/5 * * * sun", "America/Santiago", uint32(1e7))
+	f.Add("*/90 * * * 1-7/2", "", uint32(0))
 	f.Fuzz(func(t *testing.T, cron, zone string, seconds uint32) {
 		after := time.Unix(18e8+int64(seconds%1e9), 0).UTC()
 		r := newRule(schedule{Cron: cron, TimeZone: zone})

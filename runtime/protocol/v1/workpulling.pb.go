@@ -4014,6 +4014,8 @@ type FlowStats struct {
 	Revisions        []*RevisionRecord  `protobuf:"bytes,95,rep,name=revisions,proto3" json:"revisions,omitempty"`
 	ReportsRevisions bool               `protobuf:"varint,96,opt,name=reports_revisions,json=reportsRevisions,proto3" json:"reports_revisions,omitempty"`
 	ScheduleProblems []*ScheduleProblem `protobuf:"bytes,100,rep,name=schedule_problems,json=scheduleProblems,proto3" json:"schedule_problems,omitempty"`
+	// schedule_warnings are about schedules that run, although their definition is probably a mistake.
+	ScheduleWarnings []*ScheduleProblem `protobuf:"bytes,102,rep,name=schedule_warnings,json=scheduleWarnings,proto3" json:"schedule_warnings,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4562,6 +4564,13 @@ func (x *FlowStats) GetReportsRevisions() bool {
 func (x *FlowStats) GetScheduleProblems() []*ScheduleProblem {
 	if x != nil {
 		return x.ScheduleProblems
+	}
+	return nil
+}
+
+func (x *FlowStats) GetScheduleWarnings() []*ScheduleProblem {
+	if x != nil {
+		return x.ScheduleWarnings
 	}
 	return nil
 }
@@ -6788,7 +6797,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xf6\x19\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xc4\x1a\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -6871,7 +6880,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x14operator_unreachable\x18V \x01(\bR\x13operatorUnreachable\x12<\n" +
 	"\trevisions\x18_ \x03(\v2\x1e.workpulling.v1.RevisionRecordR\trevisions\x12+\n" +
 	"\x11reports_revisions\x18` \x01(\bR\x10reportsRevisions\x12L\n" +
-	"\x11schedule_problems\x18d \x03(\v2\x1f.workpulling.v1.ScheduleProblemR\x10scheduleProblems\x1aY\n" +
+	"\x11schedule_problems\x18d \x03(\v2\x1f.workpulling.v1.ScheduleProblemR\x10scheduleProblems\x12L\n" +
+	"\x11schedule_warnings\x18f \x03(\v2\x1f.workpulling.v1.ScheduleProblemR\x10scheduleWarnings\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xc6\x01\n" +
@@ -7230,35 +7240,36 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	50, // 62: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
 	49, // 63: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
 	75, // 64: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
-	58, // 65: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	59, // 66: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	67, // 67: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	72, // 68: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	72, // 69: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	52, // 70: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 71: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 72: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	41, // 73: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	42, // 74: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	44, // 75: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	45, // 76: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	68, // 77: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	48, // 78: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	70, // 79: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 80: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 81: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	46, // 82: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	43, // 83: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	46, // 84: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	46, // 85: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	69, // 86: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	66, // 87: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	71, // 88: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	80, // [80:89] is the sub-list for method output_type
-	71, // [71:80] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	75, // 65: workpulling.v1.FlowStats.schedule_warnings:type_name -> workpulling.v1.ScheduleProblem
+	58, // 66: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	59, // 67: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	67, // 68: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	72, // 69: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	72, // 70: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	52, // 71: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 72: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 73: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	41, // 74: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	42, // 75: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	44, // 76: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	45, // 77: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	68, // 78: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	48, // 79: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	70, // 80: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 81: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 82: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	46, // 83: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	43, // 84: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	46, // 85: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	46, // 86: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	69, // 87: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	66, // 88: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	71, // 89: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	81, // [81:90] is the sub-list for method output_type
+	72, // [72:81] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
