@@ -50,25 +50,28 @@ func (e entry) refuse(id identity, list field.ErrorList) (errs []error) {
 }
 
 // plainTypeErrors rewords the API server's errors about a value's type, which quote the type as if it
-// were the value. It leaves one out if another error lists the values that the field takes.
+// were the value. It leaves one out if another error says what the field takes.
 func plainTypeErrors(list field.ErrorList) (plain field.ErrorList) {
-	listsValues := map[string]bool{}
+	explained := map[string]bool{}
 	for _, err := range list {
 		if err.Type == field.ErrorTypeNotSupported {
-			listsValues[err.Field] = true
+			explained[err.Field] = true
 		}
 	}
 	for _, err := range list {
 		_, types, isType := strings.Cut(err.Detail, " in body must be of type ")
 		wanted, got, _ := strings.Cut(types, ": ")
 		switch {
+		case err.Field == "<nil>" && len(plain) > 0: // it repeats an error of a field, without the field
 		case !isType:
 			plain = append(plain, err)
-		case !listsValues[err.Field]:
-			plain = append(plain, &field.Error{
-				Type: err.Type, Field: err.Field, BadValue: field.OmitValueType{},
-				Detail: fmt.Sprintf("must be of type %s, not %s", wanted, strings.Trim(got, `"`)),
-			})
+		case !explained[err.Field]:
+			explained[err.Field] = true
+			detail := fmt.Sprintf("must be of type %s, not %s", strings.ReplaceAll(wanted, ",", " or "), strings.Trim(got, `"`))
+			if strings.Contains(wanted, "string") {
+				detail += "; put the value in quotes"
+			}
+			plain = append(plain, &field.Error{Type: err.Type, Field: err.Field, BadValue: field.OmitValueType{}, Detail: detail})
 		}
 	}
 	return plain

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -57,15 +58,19 @@ func New(definition []byte) (*Validator, error) {
 // Admit sets the defaults of object in place and validates it, against old where it is an update of that (nil where it is new).
 func (v *Validator) Admit(ctx context.Context, object, old map[string]any) field.ErrorList {
 	defaulting.Default(object, v.structural)
-	var errs field.ErrorList
-	unknown := structuralschema.UnknownFieldPathOptions{TrackUnknownFieldPaths: true}
-	for _, path := range pruning.PruneWithOptions(object, v.structural, true, unknown) {
-		errs = append(errs, &field.Error{Type: field.ErrorTypeForbidden, Field: path, Detail: "unknown field"})
-	}
-	if len(errs) > 0 {
+	// Pruning would report the keys of a map, where a string belongs, as unknown fields.
+	errs := validation.ValidateCustomResource(nil, object, v.schema)
+	if slices.ContainsFunc(errs, func(err *field.Error) bool { return err.Type == field.ErrorTypeTypeInvalid }) {
 		return errs
 	}
-	errs = validation.ValidateCustomResource(nil, object, v.schema)
+	var unknownFields field.ErrorList
+	unknown := structuralschema.UnknownFieldPathOptions{TrackUnknownFieldPaths: true}
+	for _, path := range pruning.PruneWithOptions(object, v.structural, true, unknown) {
+		unknownFields = append(unknownFields, &field.Error{Type: field.ErrorTypeForbidden, Field: path, Detail: "unknown field"})
+	}
+	if len(unknownFields) > 0 {
+		return unknownFields
+	}
 	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, v.structural, object)...)
 	if len(errs) > 0 {
 		return errs
