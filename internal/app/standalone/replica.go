@@ -244,8 +244,8 @@ func (r *replica) lacks(unready error) string {
 		return fmt.Sprintf("has stopped taking jobs: %v", unready)
 	}
 	if r.pool.streams() {
-		return "has opened no stream: it has to open one to the Unix socket in the variable " + runtimeconfig.EnvSocket
+		return "is still starting, so jobs wait. Once it has loaded, it has to open a stream to the Unix socket in the variable " + runtimeconfig.EnvSocket
 	}
-	return fmt.Sprintf("does not listen on port %d of %s yet: it must use the port in the variable PORT; if its port is fixed, run one replica with --port %s=N",
-		r.port, loopback, r.pool.Name)
+	return fmt.Sprintf("is still starting, so jobs wait. Once it has loaded, it has to listen on %s:%d, as the variable PORT says (for a fixed port, use --port %s=N)",
+		loopback, r.port, r.pool.Name)
 }

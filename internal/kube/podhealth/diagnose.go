@@ -56,7 +56,7 @@ func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) flowstate
 // NotListening describes an app that runs, but takes no jobs.
 func NotListening(cause string) flowstate.Problem {
 	return flowstate.New(v1alpha1.ReasonHandlerNotListening, cause,
-		"unless it is still loading, make the app serve the handler and pass its probes, or correct spec.handler")
+		"wait if it is still loading, for example a model; otherwise make the app serve the handler and pass its probes, or correct spec.handler")
 }
 
 // runsCommand looks at the volumes, because the operator caches pods without their containers.
