@@ -87,6 +87,10 @@ func nextSteps(project scaffold.Project, dir string, names []string) string {
 	}
 	start, submit := projectCommands(project)
 	start = append(start, project.Program+" run -f flow.yaml --watch")
+	var kept string
+	if !slices.Contains(names, "Dockerfile") {
+		kept = "Your Dockerfile is unchanged. For a cluster, its image needs the new files, and a numeric USER other than 0.\n"
+	}
 	return fmt.Sprintf(`Wrote %[1]s. Start the flow:
 
 %[2]s  %[3]s
@@ -96,7 +100,7 @@ Then submit a job from a second terminal, in the same directory:
   %[4]s
 
 The top of flow.yaml shows how to take it to a cluster.
-`, strings.Join(names, ", "), enter, strings.Join(start, "\n  "), submit)
+`, strings.Join(names, ", "), enter, strings.Join(start, "\n  "), submit) + kept
 }
 
 // projectCommands returns the commands that prepare a project for its first run, and one that submits a job.

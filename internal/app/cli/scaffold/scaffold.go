@@ -79,7 +79,8 @@ func (p Project) Write(dir string) (names []string, err error) {
 		if err == nil {
 			err = create(filepath.Join(dir, f.name), f.content)
 		}
-		if errors.Is(err, fs.ErrExist) && strings.HasSuffix(entry, "ignore") {
+		optional := entry == "Dockerfile" || strings.HasSuffix(entry, "ignore")
+		if errors.Is(err, fs.ErrExist) && optional {
 			continue // a repository has its own
 		}
 		if errors.Is(err, fs.ErrExist) {

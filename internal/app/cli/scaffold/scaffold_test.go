@@ -21,3 +21,11 @@ func TestTheCopyOfThePythonSDKHasEveryModule(t *testing.T) {
 		return err
 	})).To(gomega.Succeed())
 }
+
+func TestAProjectKeepsItsDockerfile(t *testing.T) {
+	g, dir := gomega.NewWithT(t), t.TempDir()
+	own := filepath.Join(dir, "Dockerfile")
+	g.Expect(os.WriteFile(own, []byte("mine"), 0o600)).To(gomega.Succeed())
+	g.Expect(Project{Name: "words", Language: "python"}.Write(dir)).To(gomega.ContainElement("flow.yaml"))
+	g.Expect(os.ReadFile(own)).To(gomega.BeEquivalentTo("mine"))
+}
