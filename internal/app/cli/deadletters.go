@@ -36,7 +36,7 @@ func deadLettersCommand() *cobra.Command {
 		Example: `  workpulling dead-letters drop orders order-17
 
   # In a script: those older than a week
-  workpulling dead-letters drop orders --before 168h --yes`,
+  workpulling dead-letters drop orders --before 7d --yes`,
 	}
 	(&decision{verb: "redrive", done: "Redrove", apply: (*client.Flow).Redrive}).bind(redrive, target)
 	(&decision{verb: "drop", done: "Dropped", apply: (*client.Flow).Drop, confirm: &confirmation{}}).bind(drop, target)
@@ -45,23 +45,6 @@ func deadLettersCommand() *cobra.Command {
 	}, listDeadLettersCommand(target), advisingAdmin(redrive), advisingAdmin(drop))
 	target.addForFlows(cmd)
 	return cmd
-}
-
-// pastTime is a flag that takes a time, or a duration before now.
-type pastTime struct{ at *time.Time }
-
-func (p pastTime) Type() string   { return "time" }
-func (p pastTime) String() string { return "" }
-
-func (p pastTime) Set(text string) (err error) {
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
-		*p.at = time.Now().Add(-d)
-		return nil
-	}
-	if *p.at, err = time.Parse(time.RFC3339, text); err != nil {
-		return errors.New("write a duration such as 90m, or a time such as 2026-01-31T12:00:00Z")
-	}
-	return nil
 }
 
 // addDeadLetterFilter registers the filters. It returns a function that checks them.
@@ -203,6 +186,8 @@ func (d *decision) bind(cmd *cobra.Command, target *targetFlags) {
 	d.flags.add(cmd, "dead letters")
 	if d.confirm != nil {
 		d.confirm.add(cmd)
+	} else {
+		cmd.Flags().BoolP("yes", "y", false, "accepted as in drop; this command never asks")
 	}
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {

@@ -42,6 +42,8 @@ func TestWrongCalls(t *testing.T) {
 		"reading the kubeconfig":                                          {"rollout", "status", "x", "--kubeconfig", "/none"},
 		`invalid argument "soon"`:                                         {"run", "-f", "x", "--exit-when-empty=soon"},
 		"write --exit-when-empty=2s":                                      {"run", "-f", "x", "--exit-when-empty", "2s"},
+		"write --exit-when-empty=60":                                      {"run", "x", "--exit-when-empty", "60"},
+		"--replicas b=501":                                                {"run", "x", "--replicas", "b=501"},
 		"did you mean status?":                                            {"stats"},
 		"--data workpulling-data":                                         {"status"},
 		"--data is empty":                                                 {"suspend", "x", "--data="},

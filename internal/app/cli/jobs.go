@@ -29,6 +29,21 @@ submitted yourself, the part after the last "|" is enough.`,
 	}, listJobsCommand(target), getJobCommand(target), payloadCommand(target),
 		advisingAdmin(resultCommand(target)), advisingAdmin(cancelCommand(target)), advisingAdmin(retryCommand(target)))
 	target.addForFlows(cmd)
+	cmd.AddCommand(advisingAdmin(jobLogsCommand()))
+	return cmd
+}
+
+// jobLogsCommand is `logs --job` with the id as an argument.
+func jobLogsCommand() *cobra.Command {
+	cmd := logsCommand()
+	cmd.Use = "logs FLOW ID"
+	cmd.Short = "Print a job's log, like logs --job"
+	cmd.Example = "  workpulling jobs logs orders order-17"
+	cmd.Args = usageArgs(cobra.ExactArgs(2))
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error { return cmd.Flags().Set("job", args[1]) }
+	for _, name := range []string{"job", "producer", "sidecar", "previous", "tail"} {
+		must(cmd.Flags().MarkHidden(name))
+	}
 	return cmd
 }
 
@@ -49,6 +64,7 @@ func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string)
 	cmd.Flags().StringVar(&filter.Batch, "batch-id", "", "only jobs of this `batch`")
 	must(cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)))
 	return func() error {
+		filter.State = jobjson.CanonicalState(filter.State)
 		if i := slices.Index(words, filter.State); i >= 0 {
 			filter.State = states[i]
 		} else if filter.State != "" && !slices.Contains(states, filter.State) {

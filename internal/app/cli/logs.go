@@ -42,7 +42,7 @@ func logsCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVarP(&f.follow, "follow", "f", false, "print new lines until Ctrl-C")
 	flags.Int64Var(&f.tail, "tail", 100, "start with this many recent lines of each container; -1, the default with --since, means all")
-	flags.DurationVar(&f.since, "since", 0, "only lines newer than this duration (clusters only)")
+	flags.Var(ageFlag{durationFlag{&f.since}}, "since", "only lines newer than this duration or time (clusters only)")
 	flags.BoolVarP(&f.previous, "previous", "p", false, "the output of restarted containers before their last restart (clusters only)")
 	flags.StringVar(&f.pool, "pool", "", "only the workers of this pool")
 	flags.StringVar(&f.jobID, "job", "", "all lines of the job with this `id`, and no others")

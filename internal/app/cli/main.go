@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/app/terminal"
@@ -85,12 +86,21 @@ func command(version string) *cobra.Command {
 	root.AddCommand(initCommand(), submitCommand(), connectCommand())
 	root.AddCommand(uiCommand(), simulateCommand(), triggerCommand())
 	root.AddCommand(&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: exitCodesHelp})
+	root.SetGlobalNormalizationFunc(flagAlias)
 	sortIntoSections(root)
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl workpulling"}
 		prefixExamples(root)
 	}
 	return root
+}
+
+// flagAlias lets --task stand for --type.
+func flagAlias(flags *pflag.FlagSet, name string) pflag.NormalizedName {
+	if name == "task" && flags.Lookup("type") != nil {
+		return "type"
+	}
+	return pflag.NormalizedName(name)
 }
 
 // Commands returns the tree of commands, from which hack/refdoc writes the CLI reference.

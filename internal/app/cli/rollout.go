@@ -119,9 +119,9 @@ template. Other obstacles, such as an image that cannot be pulled or a node that
 	})
 	flags := cmd.Flags()
 	flags.BoolVarP(&how.Watch, "watch", "w", true, "go on until the rollout is done; false prints one line")
-	flags.DurationVar(&how.Timeout, "timeout", 0, "how long to wait before failing; 0 means for ever")
+	durationVar(flags, &how.Timeout, "timeout", 0, "how long to wait before failing; 0 means for ever")
 	flags.Int64Var(&how.Revision, "revision", 0, "fail unless this revision is the newest; 0 accepts any")
-	flags.DurationVar(&how.BlockedFor, "blocked-for", 10*time.Minute, "how long the rollout may be blocked before this fails; 0 means for ever")
+	durationVar(flags, &how.BlockedFor, "blocked-for", 10*time.Minute, "how long the rollout may be blocked before this fails; 0 means for ever")
 	return cmd
 }
 

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/internal/process/otlp"
 )
@@ -52,25 +53,26 @@ type runFlags struct {
 	grace, exitWhenEmpty                                           time.Duration
 }
 
-// runArgs refuses arguments. The time of --exit-when-empty is optional, so after a space it is one.
+// runArgs refuses a time among the manifests. That of --exit-when-empty is optional, so after a space it is an argument.
 func runArgs(cmd *cobra.Command, args []string) error {
-	if len(args) > 0 && cmd.Flags().Changed("exit-when-empty") {
-		if _, err := time.ParseDuration(args[0]); err == nil {
-			return fmt.Errorf("write --exit-when-empty=%s, with an equals sign", args[0])
+	for _, arg := range args {
+		if _, err := timetext.Duration(arg); err == nil && cmd.Flags().Changed("exit-when-empty") {
+			return fmt.Errorf("write --exit-when-empty=%s, with an equals sign", arg)
 		}
 	}
-	return cobra.NoArgs(cmd, args)
+	return nil
 }
 
 func runCommand() *cobra.Command {
 	var f runFlags
 	cmd := &cobra.Command{
-		Use:     "run -f FILE|DIR|-",
+		Use:     "run [-f] FILE|DIR|-",
 		Short:   "Run flows and their workers from manifests",
 		Long:    runLong,
 		Example: runExample,
 		Args:    usageArgs(runArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f.manifests = append(f.manifests, args...)
 			options, err := f.options(cmd)
 			if err != nil {
 				return &usageError{err}
@@ -96,9 +98,9 @@ func runCommand() *cobra.Command {
 	flags.StringVar(&f.listen, "listen", standalone.DefaultListen, "loopback address of the intake, or none for the Unix socket alone")
 	flags.StringVar(&f.console, "console", "", consoleAddressUsage+"; none turns it off, as --quiet and --listen none do by default")
 	flags.StringVar(&f.intakeToken, "intake-token", tokenPerRun, "per-run, or none: everybody on this machine may then submit")
-	flags.DurationVar(&f.exitWhenEmpty, "exit-when-empty", 0, "end when no job is left and none has come for so long (5s if no time is given)")
+	durationVar(flags, &f.exitWhenEmpty, "exit-when-empty", 0, "end when no job is left and none has come for so long (5s if no time is given)")
 	flags.Lookup("exit-when-empty").NoOptDefVal = "5s"
-	flags.DurationVar(&f.grace, "grace", 0, "time of an app between SIGTERM and SIGKILL (that of its template, else 10s)")
+	durationVar(flags, &f.grace, "grace", 0, "time of an app between SIGTERM and SIGKILL (that of its template, else 10s)")
 	flags.BoolVarP(&f.watch, "watch", "w", false, "restart the apps when the code in their directories changes")
 	flags.StringArrayVar(&f.watchAlso, "watch-also", nil, "another file, or directory of code, to watch; implies --watch and may be repeated")
 	flags.BoolVar(&f.skipProbes, "skip-probes", false, "deliver jobs without waiting for the apps' startup and readiness probes")

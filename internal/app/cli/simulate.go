@@ -53,9 +53,9 @@ func simulateCommand() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&trace, "trace", "", "the CSV `file`, or - for standard input")
-	flags.DurationVar(&start, "start-time", 30*time.Second, "how long a worker takes from its pod's creation to readiness")
-	flags.DurationVar(&settings.TargetWait, "target-wait", 0, "autoscaling.targetWaitSeconds (default: no target)")
-	flags.DurationVar(&settings.ScaleDownDelay, "scale-down-delay", 0, "autoscaling.scaleDownDelaySeconds (default: idle workers leave as the load falls, within 5m)")
+	durationVar(flags, &start, "start-time", 30*time.Second, "how long a worker takes from its pod's creation to readiness")
+	durationVar(flags, &settings.TargetWait, "target-wait", 0, "autoscaling.targetWaitSeconds (default: no target)")
+	durationVar(flags, &settings.ScaleDownDelay, "scale-down-delay", 0, "autoscaling.scaleDownDelaySeconds (default: idle workers leave as the load falls, within 5m)")
 	flags.IntVar(&settings.Min, "min-replicas", 0, "autoscaling.minReplicas")
 	flags.IntVar(&settings.Max, "max-replicas", 0, "autoscaling.maxReplicas (default: no maximum)")
 	flags.IntVar(&settings.SpareSlots, "spare-slots", 0, "autoscaling.spareSlots")

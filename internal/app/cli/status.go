@@ -62,7 +62,7 @@ wrong and what to do. Without FLOW it lists all flows.`,
 	v.target.add(cmd)
 	v.output.add(cmd)
 	cmd.Flags().BoolVarP(&v.watch, "watch", "w", false, "refresh until Ctrl-C")
-	cmd.Flags().DurationVar(&v.interval, "interval", time.Second, "time between refreshes; without --watch, the time over which rates are measured (0 skips them)")
+	durationVar(cmd.Flags(), &v.interval, "interval", time.Second, "time between refreshes; without --watch, the time over which rates are measured (0 skips them)")
 	return cmd
 }
 

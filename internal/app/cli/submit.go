@@ -16,6 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -104,8 +105,8 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 	flags.StringVar(&f.job.Key, "key", "", "the `key` of all jobs, for fairness and order")
 	flags.StringVar(&f.read.KeyField, "key-field", "", "take each job's key from this `field`")
 	flags.StringVar(&f.job.Priority, "priority", "", "high, normal or low")
-	flags.DurationVar(&f.job.Delay, "delay", 0, "start no job before it has waited this long")
-	flags.StringVar(&f.notBefore, "not-before", "", "start no job before this RFC 3339 `time`")
+	durationVar(flags, &f.job.Delay, "delay", 0, "start no job before it has waited this long")
+	flags.StringVar(&f.notBefore, "not-before", "", "start no job before this date or `time`")
 	flags.StringVar(&f.expires, "expires", "", "make a dead letter of a job that has not started by this `time`, or after this duration")
 	flags.BoolVar(&f.wait, "wait", false, "wait for the jobs, and print their results in the order of the input")
 	addOutputDir(cmd, &f.outputDir)
@@ -164,20 +165,22 @@ func (f *submitFlags) parseSchedule(cmd *cobra.Command) (err error) {
 			headers[prefix+name] = flag.Value.String()
 		}
 	}
+	if f.notBefore != "" {
+		if f.job.NotBefore, err = timetext.Time(f.notBefore, time.Local); err != nil {
+			return usagef("--not-before %q: %w; for a duration, use --delay", f.notBefore, err)
+		}
+		headers[prefix+"not-before"] = f.job.NotBefore.Format(time.RFC3339Nano)
+	}
+	if f.job.ExpiresIn, err = timetext.Duration(f.expires); err == nil {
+		headers[prefix+"expires"] = f.job.ExpiresIn.String()
+	} else if f.expires != "" {
+		if f.job.Expires, err = timetext.Time(f.expires, time.Local); err != nil {
+			return usagef("--expires %q: %w, or else a duration such as 90s or 2d", f.expires, err)
+		}
+		headers[prefix+"expires"] = f.job.Expires.Format(time.RFC3339Nano)
+	}
 	if _, err := protocol.ParseSchedule(headers, time.Now()); err != nil {
 		return usagef("%s", strings.NewReplacer(prefix, "--", "invalid message: the option ", "").Replace(err.Error()))
-	}
-	if f.notBefore != "" {
-		if f.job.NotBefore, err = time.Parse(time.RFC3339, f.notBefore); err != nil {
-			return usagef("--not-before: %w", err)
-		}
-	}
-	if f.expires != "" {
-		if f.job.Expires, err = time.Parse(time.RFC3339, f.expires); err != nil {
-			if f.job.ExpiresIn, _ = time.ParseDuration(f.expires); f.job.ExpiresIn <= 0 {
-				return usagef("--expires %q: give a time such as 2030-01-31T12:00:00Z, or a duration such as 90s", f.expires)
-			}
-		}
 	}
 	return nil
 }

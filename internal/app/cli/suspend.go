@@ -18,7 +18,7 @@ func suspendCommand() *cobra.Command {
 		return flow.Suspend(ctx)
 	}
 	cmd := switchCommand(&cobra.Command{
-		Use: "suspend FLOW", Short: "Stop a flow from storing and starting jobs",
+		Use: "suspend FLOW", Aliases: []string{"pause"}, Short: "Stop a flow from storing and starting jobs",
 		Long: `Running jobs finish, stored jobs wait, and submitters receive 503. In a cluster this sets spec.suspend.
 With --accept-jobs, new jobs are stored. That sets spec.suspendDispatch, and waits for the producer.
 A standalone flow stays suspended until it is resumed or the run ends.`,

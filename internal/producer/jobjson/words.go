@@ -17,10 +17,13 @@ func Word(value string) string {
 }
 
 // CanonicalState returns the API's name of a state that a caller gave. Clients apply it too, because
-// older producers refuse "succeeded".
+// older producers refuse the aliases.
 func CanonicalState(state string) string {
-	if state == "succeeded" {
+	switch state {
+	case "succeeded":
 		return "confirmed"
+	case "failed":
+		return "dead-lettered"
 	}
 	return state
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -99,12 +100,12 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		}
 		request.Message = fmt.Sprintf("%.*s", protocol.MaxProgressBytes, strings.Join(args[1:], " "))
 	case request.Verb == verbExtend && len(args) == 1:
-		request.Duration, err = parseDuration(args[0])
+		request.Duration, err = timetext.Duration(args[0])
 		if err != nil || request.Duration < time.Millisecond {
 			return request, fmt.Errorf("%q is not a positive duration such as 90 or 5m", args[0])
 		}
 	case request.Verb == verbRetry && len(args) == 1:
-		request.Duration, err = parseDuration(args[0])
+		request.Duration, err = timetext.Duration(args[0])
 		if err != nil || request.Duration < 0 {
 			return request, fmt.Errorf("%q is not a duration such as 90 or 5m", args[0])
 		}
@@ -123,15 +124,6 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		return request, errUsage
 	}
 	return request, nil
-}
-
-// parseDuration reads a number without a unit as seconds.
-func parseDuration(text string) (time.Duration, error) {
-	text = strings.TrimSpace(text) // a value cut from an HTTP header ends with CR
-	if duration, err := time.ParseDuration(text); err == nil {
-		return duration, nil
-	}
-	return time.ParseDuration(text + "s")
 }
 
 func callLauncher(request helperRequest) error {
