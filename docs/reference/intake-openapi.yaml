@@ -265,7 +265,7 @@ paths:
       security: *jobs
       summary: Look a job up
       description: |
-        Needs the verb `get`, and `read-payload` for the `output` of attempts. With wait it answers when the job is over or the time is up,
+        Needs the verb `get`, and `read-payload` for the `output` and `log` of attempts. With wait it answers when the job is over or the time is up,
         with 200 in either case.
       parameters:
         - {name: include, in: query, description: 'Name the batch of the job.', schema: {const: batch}}
@@ -321,7 +321,7 @@ paths:
     parameters: *job
     get:
       operationId: getJobPayload
-      summary: Download the payload of an unfinished job or a dead letter
+      summary: Download the payload of an unfinished job or a dead letter, or the kept input of a success
       description: Needs the verb `read-payload`. The producer logs who read it.
       responses:
         '200':
@@ -1236,7 +1236,7 @@ components:
     Priority: {enum: [high, normal, low]}
     Job:
       type: object
-      description: A list leaves out nextTry, retriesEnd, progress, checkpointBytes, history and warning.
+      description: A list leaves out nextTry, runningSince, kept, retriesEnd, progress, checkpointBytes, history and warning.
       required: [id, sequence, state, attempts, priority]
       additionalProperties: false
       properties:
@@ -1264,6 +1264,14 @@ components:
         storedAt: {type: string, format: date-time, description: 'A look-up omits it after the deduplication window, when the id is free again.'}
         payloadBytes: {type: integer, minimum: 1}
         nextTry: {type: string, format: date-time, description: 'When the delay or back-off ends.'}
+        runningSince: {type: string, format: date-time, description: 'When the running attempt started, or when a restarted producer adopted it.'}
+        kept:
+          type: object
+          additionalProperties: false
+          properties:
+            logs: {type: boolean, description: 'The flow has spec.history.logs.'}
+            inputs: {type: boolean, description: 'The flow has spec.history.inputs.'}
+            withheld: {type: boolean, description: 'The job has a log, an input or an output, and the caller lacks read-payload.'}
         retriesEnd:
           type: string
           format: date-time
@@ -1355,6 +1363,16 @@ components:
             size: {type: integer, description: 'The length of the whole answer.'}
             text: {type: string, description: 'Bytes that are not UTF-8 are replaced.'}
             base64: {type: string, description: 'The exact bytes, if text had to replace any.'}
+        log:
+          type: object
+          description: The last 4 KiB of the attempt's log. It is absent if the attempt logged nothing, or the flow kept no logs.
+          required: [size, text]
+          additionalProperties: false
+          properties:
+            text: {type: string, description: 'Bytes that are not UTF-8 are replaced.'}
+            size: {type: integer, description: 'The length of the whole log.'}
+            cut: {type: boolean, description: 'The text lacks the start of the log.'}
+            notKept: {type: string, description: 'Why the text is empty.'}
     Cancellation:
       type: object
       required: [id, sequence, state]
