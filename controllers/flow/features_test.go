@@ -90,6 +90,11 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			want: map[string]string{"Ready": "False/ProducerOutdated"},
 			text: []string{"ignores spec.keys.defaultKey, spec.schedules;"},
 		},
+		"a producer that ignores history": {
+			edit: func(o *observation) { o.flow.Spec.History.Inputs = v1alpha1.SwitchEnabled },
+			want: map[string]string{"Ready": "False/ProducerOutdated"},
+			text: []string{"ignores spec.history;"},
+		},
 		"a producer that honours suspendDispatch": {
 			edit: func(o *observation) {
 				o.flow.Spec.SuspendDispatch = v1alpha1.SwitchEnabled

@@ -92,6 +92,7 @@ func (w *world) drawTunables() tunables {
 	c.WakeAhead = pick(w.rng, time.Second, time.Minute)
 	if c.Callbacks = w.features.callbacks; w.features.results {
 		c.MaxResultBytes = maxResult
+		c.History.Logs = true
 	}
 	return t
 }

@@ -193,6 +193,7 @@ func (s *sidecar) do(action delivery.ConsumerAction) {
 func (s *sidecar) invoke(a delivery.StartHandler) {
 	r := &run{id: a.Run, flow: s.linkTo(a.Flow).flow, delivery: a.Delivery}
 	s.runs[a.Run] = r
+	_, _ = a.Log.Write([]byte(a.Delivery.Job.MessageID)) // it never fails
 	w, h := s.w, s.w.profile.Handler
 	if w.healing {
 		h = handlerFaults{mean: 50 * time.Millisecond}

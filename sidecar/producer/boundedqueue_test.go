@@ -12,6 +12,7 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -81,6 +82,25 @@ func TestAFullMemoryQueueKeepsNoDetailsOfFailures(t *testing.T) {
 		}
 		job, _, err := q.Inspect(t.Context(), "1")
 		if diff := cmp.Diff(want, kept{job.Attempts, len(job.History), job.Reason}); err != nil || diff != "" {
+			t.Errorf("limit %d: error %v (-want +got):\n%s", limit, err, diff)
+		}
+	}
+}
+
+func TestAFullMemoryQueueConfirmsAJobWithoutItsLog(t *testing.T) {
+	log := history.Part{Data: []byte("log"), Size: 3}
+	for limit, want := range map[int64]history.Part{ample: log, tooSmall: {Size: 3, Loss: history.NoMemory}} {
+		q, epoch := filledQueue(t, queueMemory, 1, limit, nil)
+		q.budget.Admit(1<<20, 100)
+		ref := queue.JobRef{MessageID: "1", StoreSeq: 1}
+		attempt := queue.Attempt{Outcome: protocol.Confirmed, Output: protocol.Output(history.Pack(history.Output{}, history.Parts{Log: log}))}
+		batch := queue.Batch{Confirms: []queue.JobRef{ref}, History: []queue.JobAttempt{{JobRef: ref, Attempt: attempt}}}
+		if _, err := q.Apply(t.Context(), epoch, batch); err != nil {
+			t.Fatal(err)
+		}
+		job, _, err := q.Inspect(t.Context(), "1")
+		_, kept := history.Split(history.Output(job.History[0].Output))
+		if diff := cmp.Diff([]any{queue.StatusConfirmed, want}, []any{job.Status, kept.Log}); err != nil || diff != "" {
 			t.Errorf("limit %d: error %v (-want +got):\n%s", limit, err, diff)
 		}
 	}

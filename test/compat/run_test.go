@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -34,6 +35,7 @@ const outageFile = "outage"
 // whose start is its result. It saves the payload "checkpoint" as a checkpoint, and fails.
 func serveApp(dir string) error {
 	return http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Workpulling-Log", "0 "+base64.StdEncoding.EncodeToString([]byte(appLog)))
 		_, noOutage := os.Stat(filepath.Join(dir, outageFile))
 		switch payload, err := io.ReadAll(r.Body); {
 		case noOutage == nil:

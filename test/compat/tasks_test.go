@@ -31,13 +31,14 @@ func taskCommand(t *testing.T, r tree, language, step string) []string {
 	return []string{"env", "COMPAT_SDK=" + sdk, "node", "--import", loader, current.path("sdk/compat/tasks.ts"), step}
 }
 
-// buildGoTasks compiles testdata/tasks.go against a tree's module.
-func buildGoTasks(t *testing.T, r tree) {
-	source, err := filepath.Abs("testdata/tasks.go")
+// buildGoProgram compiles a file of testdata against a tree's module.
+func buildGoProgram(t *testing.T, r tree, name string) (path string) {
+	source, err := filepath.Abs("testdata/" + name + ".go")
 	must(t, err)
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-C", string(r), "-ldflags", "-s -w", "-o", "bin/compat-tasks", source)
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-C", string(r), "-ldflags", "-s -w", "-o", "bin/compat-"+name, source)
 	cmd.Stderr = t.Output()
 	must(t, cmd.Run())
+	return r.path("bin/compat-" + name)
 }
 
 // runClient runs a command that submits to the installation's run.
@@ -61,8 +62,8 @@ func TestStoredTasksSurviveUpgradeAndRollback(t *testing.T) {
 	if released.hasSchedules() {
 		jobs["Go"] = 4
 		jobs["Celery"] = 2
-		buildGoTasks(t, released)
-		buildGoTasks(t, current)
+		buildGoProgram(t, released, "tasks")
+		buildGoProgram(t, current, "tasks")
 	}
 	for language, count := range jobs {
 		for name, h := range map[string]handover{

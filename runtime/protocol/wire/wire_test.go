@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -43,6 +44,10 @@ var fromWorker = []protocol.FromWorker{
 	protocol.Ack{BindingRef: ref, Slots: protocol.Slots{Total: 4}, Settlements: []protocol.Settlement{
 		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Nacked, Interrupted: true, OutOfMemory: true, AskedReplacement: true, MaxAttempts: 3},
 		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Nacked, SharedCrash: true, Backoff: &protocol.Backoff{Initial: time.Second, Max: time.Hour}},
+		{WorkerSeq: 2, MessageID: "b", Attempt: 1, Outcome: protocol.Confirmed, History: &history.Parts{}},
+		{WorkerSeq: 3, MessageID: "c", Attempt: 1, Outcome: protocol.Confirmed, History: &history.Parts{
+			Log: history.Part{Data: []byte("end"), Size: 9}, Input: history.InputOf(nil, []byte("x")),
+		}},
 	}},
 	protocol.RegisterConsumer{
 		Version: 1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 1, Capabilities: protocol.CanCancel,
@@ -71,6 +76,7 @@ var toWorker = []protocol.ToWorker{
 	protocol.ClaimsEnded{BindingID: "b", Ended: []protocol.ClaimRef{{MessageID: "job-1", StoreSeq: 7}, {MessageID: "job-2", StoreSeq: 9}}},
 	protocol.RegistrationRefused{Nonce: "n", Code: protocol.RefusedIdentity, Reason: "no", RetryAfter: time.Second},
 	protocol.SequencedMessage{BindingID: "b", Deliveries: []protocol.Delivery{{WorkerSeq: 1, StoreSeq: 7, Attempt: 2, Redelivered: true, LastAttempt: true, Ticket: protocol.Ticket{8, 9}, Job: job}}},
+	protocol.SequencedMessage{BindingID: "b", Deliveries: []protocol.Delivery{{WorkerSeq: 1, StoreSeq: 7, Attempt: 1, History: history.Settings{Logs: true, Inputs: true}, Job: job}}},
 	protocol.SettledAck{BindingID: "b", UpTo: 4, Above: []int64{6, 8}},
 	protocol.HandBack{BindingID: "b", Count: 3},
 	protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: "b"}},

@@ -235,6 +235,7 @@ func (s *Sidecars) flow() runtimeconfig.Producer {
 
 		Namespace: namespace, Flow: flowName, FlowUID: flowUID, QueueType: queueType, Intake: runtimeconfig.IntakeOpen,
 		BacklogMaxJobs: 1_000_000, BacklogMaxBytes: 1 << 30, DeduplicationSec: int64(deduplication / time.Second), MaxAttempts: 20, Sources: s.sources,
+		KeepLogs: historyMode == "Enabled", KeepInputs: historyMode == "Enabled",
 		OperatorAddress: "127.0.0.1:9", OperatorHost: "operator", // nobody is there, and nothing needs it
 	}
 	if s.Tasks {

@@ -41,6 +41,9 @@ func (s *Sidecars) consumeStream(ctx context.Context, stage *trial.Stage, worker
 		}
 		handler = workpulling.Tasks(served...)
 	}
+	if historyMode != "" {
+		handler = withTenLines(handler)
+	}
 	// The apps of a process start in turn, and Serve has read the variable once its sidecar is ready.
 	health, err := stage.Told(toldHealth + uidOf(worker))
 	if err := errors.Join(err, os.Setenv(runtimeconfig.EnvSocket, appSocket(stage, worker))); err != nil {
