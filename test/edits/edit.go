@@ -75,6 +75,8 @@ var Flow = []Edit{
 	{Field: "deduplicationWindowSeconds", Patch: `{"spec":{"deduplicationWindowSeconds":3700}}`},
 	{Field: "deletionPolicy", Patch: `{"spec":{"deletionPolicy":"Discard"}}`},
 	{Field: "dispatch", Patch: `{"spec":{"dispatch":"LeastOutstanding"}}`},
+	{Field: "history.inputs", Patch: `{"spec":{"history":{"inputs":"Enabled"}}}`},
+	{Field: "history.logs", Patch: `{"spec":{"history":{"logs":"Enabled"}}}`, Undo: `{"spec":{"history":null}}`},
 	{Field: "inheritedMetadata.annotations", Patch: `{"spec":{"inheritedMetadata":{"annotations":{"example.com/owner":"shop"}}}}`},
 	{Field: "inheritedMetadata.labels", Patch: `{"spec":{"inheritedMetadata":{"labels":{"team":"shop"}}}}`},
 	{Field: "intake.authentication", Patch: `{"spec":{"intake":{"authentication":"TrustedNamespace"}}}`},
