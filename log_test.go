@@ -15,7 +15,17 @@ import (
 )
 
 func TestLogsAndInputsOfGoHandlers(t *testing.T) {
-	logger := slog.New(LogHandler(slog.NewJSONHandler(io.Discard, nil))).With("app", "shop").WithGroup("job")
+	redact := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == "password" {
+			return slog.Attr{}
+		}
+		return a
+	}
+	newHandler := func(w io.Writer) slog.Handler {
+		return slog.NewTextHandler(w, &slog.HandlerOptions{ReplaceAttr: redact})
+	}
+	var out strings.Builder
+	logger := slog.New(LogHandler(&out, newHandler)).With("app", "shop", "password", "secret").WithGroup("job")
 	prefix := regexp.MustCompile(`time=\S+ level=INFO `)
 	for name, work := range workers {
 		t.Run(name, func(t *testing.T) {
@@ -73,4 +83,6 @@ func TestLogsAndInputsOfGoHandlers(t *testing.T) {
 			contains(t, err.Error(), "exceeds 4 KiB")
 		})
 	}
+	contains(t, out.String(), `msg="of no job" app=shop`)
+	contains(t, out.String(), "msg=hello app=shop job.attempt=2")
 }

@@ -14,7 +14,7 @@ import (
 var historyMode = os.Getenv("WORKPULLING_BENCH_HISTORY")
 
 func withTenLines(handler workpulling.Handler) workpulling.Handler {
-	logger := slog.New(workpulling.LogHandler(slog.NewTextHandler(io.Discard, nil)))
+	logger := slog.New(workpulling.LogHandler(io.Discard, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) }))
 	return func(ctx context.Context, d workpulling.Delivery) error {
 		for step := range 10 {
 			logger.InfoContext(ctx, "working", "step", step)
