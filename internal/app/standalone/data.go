@@ -22,6 +22,7 @@ import (
 //	lock                       held by the run that uses the directory
 //	flows/<namespace>/<flow>/  what a flow keeps from one run to the next
 //	workers/<replica>          the pod UID of a replica whose worker has been replaced
+//	logs/                      the recent output of this and earlier runs
 //	run/                       what belongs to the run that goes on: sockets, tokens, configurations; for its owner's eyes only
 type data struct {
 	dir  string

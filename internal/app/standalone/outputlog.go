@@ -27,7 +27,11 @@ func (s *Screen) keepOutput(dataDir string) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.log.older, s.log.current = OutputLogs(dataDir)
-	s.log.open()
+	if hasRoom(dataDir) { // otherwise the queues need the space, and run/ is on another disk
+		s.log.older = linkToLogs(dataDir, s.log.older)
+		s.log.current = linkToLogs(dataDir, s.log.current)
+	}
+	s.log.open(os.O_APPEND)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -36,9 +40,31 @@ func (s *Screen) keepOutput(dataDir string) (stop func()) {
 	}
 }
 
-func (l *outputLog) open() {
-	l.file, _ = os.OpenFile(l.current, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+// linkToLogs makes a path in run/ a link into logs/, which outlasts the run. It returns the file to write.
+func linkToLogs(dataDir, path string) string {
+	target, err := filepath.Abs(filepath.Join(dataDir, "logs", filepath.Base(path)))
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(target), 0o700)
+	}
+	link := target
+	if _, notLink := os.Readlink(filepath.Dir(path)); notLink != nil {
+		link = filepath.Join("..", "logs", filepath.Base(path)) // another container can mount the directory elsewhere
+	}
+	if err == nil {
+		err = os.Symlink(link, path)
+	}
+	if err != nil {
+		return path
+	}
+	return target
+}
+
+func (l *outputLog) open(mode int) {
+	l.file, _ = os.OpenFile(l.current, os.O_WRONLY|os.O_CREATE|mode, 0o600)
 	l.size = 0
+	if info, err := l.file.Stat(); err == nil {
+		l.size = int(info.Size())
+	}
 }
 
 func (l *outputLog) write(lines string) {
@@ -49,6 +75,6 @@ func (l *outputLog) write(lines string) {
 	if l.size += len(lines); l.size >= maxOutputLog {
 		_ = l.file.Close()
 		_ = os.Rename(l.current, l.older)
-		l.open()
+		l.open(os.O_TRUNC)
 	}
 }
