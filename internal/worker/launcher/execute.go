@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -60,12 +61,14 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 	d.Payload = nil // the file counts against the container's memory too
 	stdout := &resultBuffer{limit: int64(d.GetMaxResultBytes())}
 	stderr := &errorLog{emit: func(line []byte) { l.log.Printf("%s %s", prefix, line) }}
+	kept := &jobLog{limit: int(d.GetMaxLogBytes()), report: a.report}
 	killsBefore := oomKills(os.DirFS(cgroupRoot))
 	state, err := process{
-		argv: l.Argv, environ: environ, stdin: stdin, stdout: stdout, stderr: stderr,
+		argv: l.Argv, environ: environ, stdin: stdin, stdout: stdout, stderr: io.MultiWriter(kept, stderr),
 		grace: stopGrace(d), track: l.Track, logf: logf, signals: a.drain.signals, shutdown: l.shutdown,
 	}.run(ctx)
 	stderr.flush()
+	kept.flush()
 	ranOutOfMemory := func() bool { return oomKills(os.DirFS(cgroupRoot)) > killsBefore }
 
 	retryAfter := a.retryAfter.Load()

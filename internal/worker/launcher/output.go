@@ -68,10 +68,8 @@ type errorLog struct {
 }
 
 func (e *errorLog) Write(p []byte) (int, error) {
-	const keep = protocol.MaxFailureOutputBytes
 	e.size += int64(len(p))
-	e.tail = append(e.tail, p[max(len(p)-keep, 0):]...)
-	e.tail = e.tail[max(len(e.tail)-keep, 0):]
+	e.tail = appendTail(e.tail, p, protocol.MaxFailureOutputBytes)
 	for _, c := range p {
 		// Progress meters end their lines with a carriage return.
 		if c == '\n' || c == '\r' {
