@@ -330,3 +330,15 @@ def test_succeeded_is_sent_under_the_name_that_every_producer_knows():
     with intake((200, {}, '{"items": []}')) as server:
         assert not list(Client("f", url=server.url).jobs(state="succeeded"))
     assert "state=confirmed" in server.paths[0]
+
+
+@pytest.mark.parametrize("killed", [False, True])
+def test_the_error_says_to_start_a_stopped_run(killed, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    if killed:
+        with socket.socket(socket.AF_UNIX) as left_behind:
+            left_behind.bind("s")
+    with pytest.raises(workpulling.Unavailable, match="start `workpulling run`"):
+        Client("f", socket="s", retry_for=0).submit(1)
+    with pytest.raises(workpulling.Unavailable, match="start `workpulling run`"):
+        asyncio.run(AsyncClient("f", socket="s", retry_for=0).submit(1))

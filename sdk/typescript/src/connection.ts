@@ -193,16 +193,25 @@ export class Connection {
     return exchange(request, body, signal)
       .catch((error: unknown) => {
         const cause = asError(error instanceof AggregateError ? error.errors[0] : error);
-        const advice =
-          "syscall" in cause && cause.syscall === "getaddrinfo" ? "; check the flow's name and namespace" : "";
-        throw new Error(`no answer from ${socket ?? url.origin}: ${cause.message}${advice}`);
+        throw new Error(`no answer from ${socket ?? url.origin}: ${cause.message}${adviceFor(cause, socket)}`);
       })
       .finally(() => clearTimeout(timer));
   }
 }
 
+function adviceFor({ syscall, code }: NodeJS.ErrnoException, socket?: string): string {
+  if (syscall === "getaddrinfo") return "; check the flow's name and namespace";
+  const isClosed = code === "ECONNREFUSED" || code === "ENOENT";
+  return isClosed && socket && socket !== podFiles.socket ? "; start `workpulling run` if it has stopped" : "";
+}
+
 /** Sends a request about an attempt. It has no timeout, which a handler that blocks the event loop would trip. */
-export function askSidecar(method: string, url: string, body?: string, signal?: AbortSignal): Promise<Response> {
+export function askSidecar(
+  method: string,
+  url: string,
+  body?: Buffer | string,
+  signal?: AbortSignal,
+): Promise<Response> {
   // Libraries replace fetch and http.request to proxy, record or trace requests, and the URL holds a secret.
   const request = new http.ClientRequest({ ...urlToHttpOptions(new URL(url)), method, agent: agents.long.http });
   return exchange(request, body, signal);

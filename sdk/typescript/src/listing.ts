@@ -4,6 +4,9 @@ import { AccessDenied, InvalidRequest, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
 import { type JobStatus, statusOf } from "./status.js";
 
+// An older producer knows only the names on the right.
+const STATE_ALIASES: Partial<Record<string, string>> = { succeeded: "confirmed", failed: "dead-lettered" };
+
 /** The unfinished jobs of a flow by phase, and its dead letters. */
 export interface JobCounts {
   scheduled: number;
@@ -15,8 +18,8 @@ export interface JobCounts {
 
 /** Selects the jobs that match all members. */
 export interface JobFilter extends CallOptions {
-  /** "succeeded" means "confirmed". */
-  state?: JobStatus["state"] | JobStatus["phase"] | "retrying" | "succeeded";
+  /** "succeeded" means "confirmed", and "failed" means "dead-lettered". */
+  state?: JobStatus["state"] | JobStatus["phase"] | "retrying" | "succeeded" | "failed";
   type?: string;
   key?: string;
   /** Selects the jobs that were stored or have ended since this time, or in the last so many seconds. */
@@ -34,7 +37,7 @@ export async function* listJobs(flow: Flow, filter: JobFilter): AsyncGenerator<J
   const start = typeof since === "number" ? new Date(Date.now() - 1000 * since) : since;
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries<string | null | undefined>({
-    state: state === "succeeded" ? "confirmed" : state, // older producers refuse "succeeded"
+    state: state && (STATE_ALIASES[state] ?? state),
     type,
     key,
     since: start?.toISOString(),

@@ -238,6 +238,11 @@ test("the token and the CA rotate", async (t) => {
   assert.equal(requests.map((request) => request.authorization).join(), "Bearer first,Bearer second");
 });
 
+test("the error says to start a stopped run", async () => {
+  const client = new Client("f", { socket: "missing.sock", retryFor: 0 });
+  await assert.rejects(client.submit(1), { name: "Unavailable", message: /start `workpulling run`/ });
+});
+
 test("the client finds its flow", (t) => {
   Object.assign(podFiles, { token: "token", ca: "ca", namespace: "namespace", socket: "socket" });
   delete process.env.KUBERNETES_SERVICE_HOST;

@@ -40,8 +40,13 @@ test("a refusal names the remedy", async (t) => {
   }
 });
 
-test("succeeded is sent as confirmed", async (t) => {
-  const { url, requests } = await intake(t, [[200, {}, '{"items": []}']]);
-  await new Client("f", { url }).jobs({ state: "succeeded" }).next();
-  assert.equal(requests[0]?.path, "/v1/flows/f/jobs?state=confirmed&after=0");
+test("an alias is sent as its state", async (t) => {
+  for (const [alias, state] of [
+    ["succeeded", "confirmed"],
+    ["failed", "dead-lettered"],
+  ] as const) {
+    const { url, requests } = await intake(t, [[200, {}, '{"items": []}']]);
+    await new Client("f", { url }).jobs({ state: alias }).next();
+    assert.equal(requests[0]?.path, `/v1/flows/f/jobs?state=${state}&after=0`);
+  }
 });

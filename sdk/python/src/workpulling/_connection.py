@@ -221,9 +221,13 @@ class _Connection(abc.ABC, Generic[Transport]):
             return InvalidRequest("an option or the token holds characters that a header cannot carry")
         place = self._address and (self._address.socket or self._address.url)
         cause: BaseException | None = error
-        while cause is not None and not isinstance(cause, gaierror):
+        while cause is not None and not isinstance(cause, gaierror | ConnectionRefusedError | FileNotFoundError):
             cause = cause.__cause__ or cause.__context__
-        advice = "; check the flow's name and namespace" if cause else ""
+        advice = ""
+        if isinstance(cause, gaierror):
+            advice = "; check the flow's name and namespace"
+        elif cause and self._address and self._address.socket not in (None, str(POD_SOCKET)):
+            advice = "; start `workpulling run` if it has stopped"
         return ConnectionError(f"no answer from {place}: {str(error) or type(error).__name__}{advice}")
 
     def _take_transports(self) -> list[Transport]:

@@ -11,6 +11,9 @@ from ._errors import AccessDenied, InvalidRequest, Unavailable
 from ._httpx import httpx
 from ._operations import Flow, JobStatus, Phase, State
 
+# An older producer knows only the names on the right.
+_STATE_ALIASES = {"succeeded": "confirmed", "failed": "dead-lettered"}
+
 
 @dataclasses.dataclass(frozen=True)
 class JobCounts:
@@ -26,7 +29,7 @@ class JobCounts:
 class JobFilter(TypedDict, total=False):
     """Selects the jobs that match all members. since is a time, or how long ago, in seconds or as a timedelta."""
 
-    state: State | Phase | Literal["retrying", "succeeded"] | None
+    state: State | Phase | Literal["retrying", "succeeded", "failed"] | None
     type: str | None
     key: str | None
     since: float | datetime.timedelta | datetime.datetime | None
@@ -36,8 +39,8 @@ def query_of(filter: JobFilter) -> dict[str, str]:
     if unknown := filter.keys() - JobFilter.__annotations__.keys():
         raise TypeError(f"unknown option {min(unknown)}")
     query = {name: str(value) for name, value in filter.items() if value is not None}
-    if query.get("state") == "succeeded":  # an older producer knows only the other name
-        query["state"] = "confirmed"
+    if "state" in query:
+        query["state"] = _STATE_ALIASES.get(query["state"], query["state"])
     since = filter.get("since")
     if isinstance(since, int | float):
         since = datetime.timedelta(seconds=since)
