@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import logging
 import os
 import sys
 import time
@@ -38,6 +39,10 @@ def handle(payload: Any, job: Job) -> object:
         case {"do": "spoil"} if job.attempt == 1:
             job.replace_worker()
             raise RuntimeError("the process is spoiled")
+        case {"do": "log", "message": message}:
+            print("printed", message)
+            logging.getLogger("app").warning("logged")
+            raise Reject("done")
         case {"do": "count"}:
             return next(counter)
         case {"do": "open", "gate": gate}:
@@ -112,6 +117,7 @@ def serve_mounted() -> None:
 
     @worker(startup=load)
     def work(order: Order, job: Job) -> object:
+        print("working for", order.seconds)
         ends = time.monotonic() + order.seconds
         while time.monotonic() < ends:
             job.progress(40, "wörking", extend_timeout=order.extend)

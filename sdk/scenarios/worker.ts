@@ -37,6 +37,10 @@ async function handle(payload: unknown, job: Job): Promise<unknown> {
       if (job.attempt > 1) break;
       job.replaceWorker();
       throw new Error("the process is spoiled");
+    case "log":
+      process.stdout.write(`printed ${message}\n`);
+      console.warn("logged");
+      throw new Reject("done");
     case "count":
       return ++counter;
     case "open":
@@ -80,6 +84,7 @@ function handleMany(texts: string[]): (string | Error)[] {
 async function serveMounted(): Promise<void> {
   const work = worker(
     async (order, job) => {
+      console.log("working for", order.seconds);
       for (const ends = Date.now() + 1000 * order.seconds; Date.now() < ends;) {
         await job.progress(40, "wörking", { extendTimeout: order.extend });
         await sleep(20);

@@ -80,7 +80,7 @@ workpulling.worker(lambda _: print(decimal.Decimal(1) / 3), startup=startup).run
             http.get(url, timeout=30)  # the server has now read an incomplete head
             connection.sendall(b"\r\n\r\n")
             assert connection.recv(12) == b"HTTP/1.1 204"
-        assert process.stdout.readline() == b"0.333\n"
+        assert process.stdout.readline() == b"[job a] 0.333\n"
 
 
 @pytest.mark.parametrize("kind", ["def", "async def"])

@@ -1,12 +1,12 @@
-// Knows which job the running code belongs to, and adds its id to what the code logs through console.
+// Knows which job the running code belongs to, and attributes what the code logs to that job.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { format } from "node:util";
 import { isError } from "./errors.js";
-import type { Job } from "./job.js";
+import type { Attempt, Job } from "./job.js";
 
 export interface Scope {
-  job?: Job;
+  job?: Attempt;
   /** The scope is that of a startup which has not returned yet. */
   starting?: boolean;
 }
@@ -14,6 +14,7 @@ export interface Scope {
 interface Shared {
   storage: AsyncLocalStorage<Scope>;
   tagsConsole?: true;
+  keepsOutput?: true;
 }
 
 // A library with its own copy of the SDK must see the same job, and must not tag a line again.
@@ -47,12 +48,18 @@ function isJsonObject(line: string): boolean {
   }
 }
 
+function tagOf(id: string): string {
+  const escaped = id.replace(/\p{Cc}/gu, (control) => `\\x${control.charCodeAt(0).toString(16).padStart(2, "0")}`);
+  return `[job ${escaped}] `;
+}
+
+const memberOf = (tag: string): string => `,"workpulling":${JSON.stringify(tag)}`;
+
 /** Marks each line as `workpulling logs --job` expects. A JSON object gets a member, so that it stays JSON. */
 function tagLines(text: string, id: string): string {
-  const escaped = id.replace(/\p{Cc}/gu, (control) => `\\x${control.charCodeAt(0).toString(16).padStart(2, "0")}`);
-  const tag = `[job ${escaped}] `;
+  const tag = tagOf(id);
   const tagLine = (line: string): string =>
-    isJsonObject(line) ? `${line.trimEnd().slice(0, -1)},"workpulling":${JSON.stringify(tag)}}` : tag + line;
+    isJsonObject(line) ? `${line.trimEnd().slice(0, -1)}${memberOf(tag)}}` : tag + line;
   return text.split("\n").map(tagLine).join("\n");
 }
 
@@ -82,6 +89,25 @@ export function tagConsole(): void {
       } finally {
         writing = false;
       }
+    };
+  }
+}
+
+/** Copies what a job writes to standard output and error into its log, without the tags. */
+export function keepOutput(): void {
+  if (shared.keepsOutput) return;
+  shared.keepsOutput = true;
+  for (const stream of [process.stdout, process.stderr]) {
+    const write = stream.write.bind(stream) as (...parts: unknown[]) => boolean;
+    stream.write = (chunk: unknown, ...rest: unknown[]) => {
+      const job = shared.storage.getStore()?.job;
+      if (job?.log && typeof chunk === "string") {
+        const tag = tagOf(job.id);
+        job.log.append(Buffer.from(chunk.replaceAll(memberOf(tag), "").replaceAll(tag, "")));
+      } else if (chunk instanceof Uint8Array) {
+        job?.log?.append(chunk);
+      }
+      return write(chunk, ...rest);
     };
   }
 }

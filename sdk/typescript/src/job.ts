@@ -6,6 +6,7 @@ import { setImmediate } from "node:timers/promises";
 import { decodeResult, JSON_TYPE, toJson } from "./codec.js";
 import { askSidecar } from "./connection.js";
 import { asError, Cancelled } from "./errors.js";
+import { JobLog } from "./job-log.js";
 import { checkOptions } from "./options.js";
 
 /** The type of a job whose submitter gave it none. */
@@ -83,6 +84,8 @@ export class Attempt implements Job {
   readonly id: string;
   readonly attempt: number;
   readonly key: string | undefined;
+  /** Is set if the flow keeps logs. */
+  readonly log?: JobLog;
   lastAttempt: boolean;
   checkpoint: unknown;
   cancelled = false;
@@ -112,6 +115,8 @@ export class Attempt implements Job {
     this.attempt = Number(headers["ce-workpullingattempt"] ?? 1);
     this.lastAttempt = headers["x-workpulling-last-attempt"] === "true";
     this.key = headers["workpulling-key"] ? unescape(headers["workpulling-key"]) : undefined;
+    const maxLogBytes = Number(headers["workpulling-max-log-bytes"]);
+    if (maxLogBytes > 0) this.log = new JobLog(headers["workpulling-job-url"] ?? "", maxLogBytes);
   }
 
   get flow(): string | undefined {

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { types } from "node:util";
 import { type Content, decodePayload, type DecodingOptions, encode, plain, TEXT_TYPE } from "./codec.js";
-import { type Scope, tagConsole, withScope } from "./context.js";
+import { keepOutput, type Scope, tagConsole, withScope } from "./context.js";
 import { asError, isDelay, isError, responseStatusOf, ResultUnavailable, UnknownTask } from "./errors.js";
 import { reportOf, summaryOf } from "./failure.js";
 import { Attempt, type Job, optional } from "./job.js";
@@ -140,6 +140,7 @@ export class HttpWorker implements Worker {
   };
 
   answer(content: Content, job: Attempt): Promise<Answer> {
+    if (job.log) keepOutput();
     const scope = { job };
     return withScope(scope, () => {
       const loading = job.begin();
@@ -167,6 +168,8 @@ export class HttpWorker implements Worker {
     job.end();
     const answer = isError(outcome) ? failureOf(outcome, job, route) : successOf(outcome, job, route);
     if (job.replacesWorker) answer.headers = { ...answer.headers, "workpulling-replace-worker": "true" };
+    const log = job.log?.close();
+    if (log) answer.headers = { ...answer.headers, "workpulling-log": log };
     scope.job = undefined;
     return answer;
   }

@@ -116,8 +116,21 @@ var Scenarios = []Scenario{
 	}},
 	{Name: "only a job that extends its timeout outlives it", Run: func(s Session) {
 		extended := s.submit("mounted", object{"seconds": 5, "extend": 60})
-		s.Expect(s.Run("mounted", object{"seconds": 3600})).To(isError("JobFailed", "time"))
+		s.Expect(s.Run("mounted", object{"seconds": 3600}, object{"id": "endless"})).To(isError("JobFailed", "time"))
 		s.Expect(s.call("mounted", "result", extended)).To(has(object{"attempt": 1}))
+	}},
+	// In a cluster, the driver lacks the right to read logs.
+	{Name: "an attempt keeps the end of its own log", LocalOnly: true, Run: func(s Session) {
+		hasLog := func(log object) OmegaMatcher {
+			return has(object{"details": has(object{"history": ConsistOf(has(object{"log": has(log)}))})})
+		}
+		short := s.submit("main", object{"do": "log", "message": "café"})
+		long := s.submit("main", object{"do": "log", "message": strings.Repeat("x", 5000)})
+		s.Expect(s.call("main", "wait", short)).To(hasLog(object{"text": "printed café\nlogged\n"}))
+		s.Expect(s.call("main", "wait", long)).To(hasLog(object{"text": HaveSuffix("logged\n"), "size": 5016, "cut": true}))
+		// The previous scenario has the same job, so only one of them waits for the timeout.
+		timedOut := s.submit("mounted", object{"seconds": 3600}, object{"id": "endless"})
+		s.Expect(s.call("mounted", "wait", timedOut)).To(hasLog(object{"text": "working for 3600\n"}))
 	}},
 	{Name: "a callback is verified", LocalOnly: true, Run: func(s Session) {
 		id := s.submit("mounted", object{"seconds": 0}, object{"id": "signed"})

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextvars
-import functools
 import hashlib
 import json
 import logging
@@ -17,6 +16,8 @@ from urllib.parse import unquote
 from ._codec import JSON, decode_result, to_json
 from ._errors import Cancelled
 from ._httpx import httpx
+from ._job_log import JobLog
+from ._sidecar import ask_sidecar
 
 log = logging.getLogger("workpulling")
 
@@ -25,13 +26,6 @@ _REPORT_INTERVAL = 0.5
 _GONE = 410
 # The sidecar waits this long once in an outage, and then answers at once. An older one ignores the parameter.
 _SAVE_ROUTE = "checkpoint?wait=2s"
-
-
-@functools.cache
-def sidecar_transport() -> httpx.HTTPTransport:
-    # An httpx.Client would log each URL, which holds the attempt's secret. Each running job has a long poll,
-    # so connections are not limited. They use no TLS, so no certificates are loaded.
-    return httpx.HTTPTransport(limits=httpx.Limits(max_connections=None, max_keepalive_connections=32), verify=False)
 
 
 class Job:
@@ -51,6 +45,8 @@ class Job:
         self.checkpoint: Any = None
         """The value that was saved last, in this or an earlier attempt."""
 
+        self._max_log_bytes = int(headers.get("workpulling-max-log-bytes", 0))
+        self._log = JobLog(self.id, headers.get("workpulling-job-url", ""), self._max_log_bytes)
         self._cancelled = self._draining = self._watched = self._ended = self._replaces_worker = False
         self._cancel_requested = False  # as opposed to an attempt that has lost its job
         self._checkpoint_pending = False
@@ -198,14 +194,12 @@ class Job:
         if self._ended:
             return None
         try:
-            url = f"{self.headers['workpulling-job-url']}/{route}"
-            response = sidecar_transport().handle_request(httpx.Request(method, url, content=body))
-            answer: bytes = response.read()
+            response = ask_sidecar(method, f"{self.headers['workpulling-job-url']}/{route}", body)
         except httpx.HTTPError as error:
             failure = repr(error)
         else:
             if response.is_success:
-                return answer
+                return response.content
             if response.status_code == _GONE:
                 self._cancel()
                 return None

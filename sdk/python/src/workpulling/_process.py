@@ -16,7 +16,8 @@ import traceback
 from collections.abc import Awaitable, Callable
 
 from ._errors import Cancelled
-from ._job import log, sidecar_transport
+from ._job import log
+from ._sidecar import sidecar_transport
 
 _Inbox = queue.SimpleQueue[tuple[Callable[[], object], asyncio.Future[object]] | None]
 
@@ -136,7 +137,6 @@ def restore_signals_in_children() -> None:
 
     def in_child() -> None:
         threads.reset()
-        sidecar_transport.cache_clear()  # its connections are the parent's
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         signal.signal(signal.SIGINT, signal.default_int_handler)
         unblock()

@@ -1,11 +1,15 @@
-"""Sends small requests to the sidecar from the event loop. httpx would take several times a short job's CPU time."""
+"""Sends requests about an attempt to the sidecar."""
 
 import asyncio
 import collections
 import contextlib
+import functools
+import os
 import re
 import socket
 from urllib.parse import urlsplit
+
+from ._httpx import httpx
 
 # With HTTP/1.0, the answer is never chunked.
 _REQUEST = "{} {} HTTP/1.0\r\nHost: {}\r\nConnection: keep-alive\r\nContent-Length: {}\r\n\r\n"
@@ -13,8 +17,30 @@ _STATUS = re.compile(rb"HTTP/1\.\d (\d{3})")
 _LENGTH = re.compile(rb"\r\ncontent-length: *(\d{1,9})", re.IGNORECASE)
 
 
+@functools.cache
+def sidecar_transport() -> httpx.HTTPTransport:
+    # An httpx.Client would log each URL, which holds the attempt's secret. Each running job has a long poll,
+    # so connections are not limited. They use no TLS, so no certificates are loaded.
+    return httpx.HTTPTransport(limits=httpx.Limits(max_connections=None, max_keepalive_connections=32), verify=False)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=sidecar_transport.cache_clear)  # its connections are the parent's
+
+
+def ask_sidecar(method: str, url: str, body: bytes, timeout: float | None = None) -> httpx.Response:
+    """Blocks until the answer is read, or raises httpx.HTTPError. Any thread or forked child can call it."""
+    request = httpx.Request(method, url, content=body, extensions={"timeout": httpx.Timeout(timeout).as_dict()})
+    response = sidecar_transport().handle_request(request)
+    response.read()
+    return response
+
+
 class SidecarConnections:
-    """Keeps as many connections as there have been requests at once."""
+    """Sends small requests from the event loop. httpx would take several times a short job's CPU time.
+
+    It keeps as many connections as there have been requests at once.
+    """
 
     def __init__(self) -> None:
         self._idle: dict[str, list[socket.socket]] = collections.defaultdict(list)

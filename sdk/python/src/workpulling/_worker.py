@@ -127,7 +127,6 @@ class _Service(abc.ABC):
         if answer is None:
             if (body := await _read_body(receive)) is None:
                 return None
-            prepare_output()  # an app that mounts the worker need not use its lifespan
             answer = await self._serve_job(body, Job(headers))
 
         fields = [(b"content-type", answer.content_type.encode()), *answer.headers]
@@ -152,6 +151,7 @@ class _Service(abc.ABC):
                 await self._start()
             except Exception as error:
                 return answer_of(job, error, None, None)
+        prepare_output()
         return await self._answer(body, job, self._variables)
 
     async def _answer(self, body: bytes, job: Job, variables: Variables) -> Answer:
@@ -163,6 +163,9 @@ class _Service(abc.ABC):
                 answer = await self._attempt(body, job)
         finally:
             running.set(None)
+            job._log.close()
+        if job._log.header:
+            answer = answer._replace(headers=(*answer.headers, (b"workpulling-log", job._log.header)))
         if job._replaces_worker:
             return answer._replace(headers=(*answer.headers, REPLACE_WORKER))
         return answer

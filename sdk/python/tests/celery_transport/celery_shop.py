@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 from celery import Celery, chord, group
+from celery.utils.log import get_task_logger
 
 from workpulling.celery import _ending, _flows
 
@@ -18,6 +19,7 @@ def make_app(directory, options):
     app.conf.result_backend_transport_options = {"retry_policy": {"max_retries": 0}}
 
     def held(name, stubborn=False):
+        print(f"holding {name}")
         if stubborn:
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
         with open(directory / f"{name}.starts", "a") as starts:
@@ -27,6 +29,8 @@ def make_app(directory, options):
         return name
 
     def bill():
+        print("reading the price")
+        get_task_logger("shop").warning("still reading")
         return int((directory / "price").read_text())
 
     def flaky(self):

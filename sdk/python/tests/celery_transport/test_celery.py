@@ -57,7 +57,10 @@ class Shop:
         template = {"spec": {"containers": [{"name": "app", "image": "app.invalid/none", "command": command}]}}
         handler = {"http": {"timeoutSeconds": timeout}}
         specs = {
-            "WorkPullingFlow": {"redelivery": {"maxAttempts": attempts, "backoff": {"initialMilliseconds": 10}}},
+            "WorkPullingFlow": {
+                "redelivery": {"maxAttempts": attempts, "backoff": {"initialMilliseconds": 10}},
+                "history": {"logs": "Enabled"},
+            },
             "WorkerPool": {
                 "flows": ["shop"],
                 "replicas": 1,
@@ -142,6 +145,10 @@ def test_a_job_ends_as_its_task_does(start, pool):
     status = shop.job(chain.parent).wait(TIMEOUT)
     assert (status.state, status.attempts, "FileNotFoundError" in status.reason) == ("dead-lettered", 1, True)
     assert "in bill" in status.details["history"][0]["output"]["text"]
+    kept = status.details["history"][0]["log"]["text"]
+    for line in ("reading the price", "still reading"):
+        assert kept.count(line) == 1
+        eventually(lambda line=line: f"[job {status.id}] {line}" in shop.log())
     (shop.dir / "price").write_text("7")
     shop.redrive()
     eventually(lambda: shop.app.AsyncResult(chain.id).result == 8)
@@ -163,6 +170,7 @@ def test_a_task_outlasts_the_timeout_and_a_stop_and_runs_again_after_a_kill(star
         shop.job(stopped).wait(4)
     shop.release("stopped")
     assert (shop.job(stopped).wait(TIMEOUT).attempts, len(shop.starts("stopped"))) == (0, 1)
+    assert shop.job(stopped).status().details["history"][0]["log"]["text"].count("holding stopped") == 1
 
     killed = shop.hold("killed")
     shop.signal_worker(signal.SIGKILL)

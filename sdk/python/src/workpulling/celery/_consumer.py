@@ -16,6 +16,7 @@ from kombu.utils import json
 from .._answer import summary
 from .._errors import Cancelled, Delay, Reject, UnknownTask
 from .._job import Job
+from .._logs import logging_to
 from .._sidecar import SidecarConnections
 from .._worker import Route, _Service
 from ._fairness import warn_unless_keyed
@@ -100,6 +101,7 @@ class JobConsumer(_Service):
             self._server.flush()
 
     def _route(self, job: Job) -> Route:
+        job._log.limit = 0  # offsets allow one writer, which is the task's process or thread
         return Route(_decode, self._process)
 
     async def _process(self, payload: tuple[str, Message], job: Job) -> Outcome:
@@ -186,13 +188,14 @@ class JobConsumer(_Service):
             warn_once(f"{cause}, so its tasks wait; add it to -Q, or give it its own flow with the option flows")
             return attempt.end(UnknownTask(_OTHER_QUEUE_SECONDS, f"{cause}; the job waits for a worker that does"))
         try:
-            self.queues[attempt.queue](attempt.message)
+            with logging_to(attempt.job._log):
+                self.queues[attempt.queue](attempt.message)
         except Exception as error:
             attempt.end(error)
 
     def _on_received(self, request: Any, **_: object) -> None:
         if attempt := self._attempts.get(request.message.delivery_tag):
-            attempt.request = TaskRequest(request, attempt.job.headers["workpulling-job-url"], attempt.end)
+            attempt.request = TaskRequest(request, attempt.job, attempt.end)
             if attempt.refusal is not None:
                 attempt.request.fail_unstarted(attempt.refusal)
             if start_of(attempt.message):  # the flow has waited, or somebody has started the job early

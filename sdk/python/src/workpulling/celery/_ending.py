@@ -7,8 +7,6 @@ Celery publishes a task's retry or successors before it stores the result, so ea
 import contextlib
 import dataclasses
 import functools
-import http.client
-import json
 import mmap
 import os
 import sys
@@ -17,7 +15,6 @@ import traceback
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import Any
-from urllib.parse import urlsplit
 
 from billiard.einfo import ExceptionInfo
 from celery import exceptions, signals, states
@@ -25,8 +22,13 @@ from celery.app import trace
 from kombu.exceptions import EncodeError, OperationalError
 
 from .._answer import summary
+from .._codec import to_json
 from .._django import _close_stale_connections, uses_django
+from .._httpx import httpx
 from .._job import log
+from .._job_log import JobLog
+from .._logs import logging_to, prepare_output
+from .._sidecar import ask_sidecar
 
 _STORE_SECONDS = 300
 _FIRST_PAUSE_SECONDS = 0.1
@@ -57,8 +59,8 @@ class _Run:
 
 
 _run: ContextVar[_Run | None] = ContextVar("run", default=None)
-starting_job_url: ContextVar[str | None] = ContextVar("starting_job_url", default=None)
-"""The sidecar's URL for the job whose task the main process is passing to the pool."""
+starting_log: ContextVar[tuple[str, str, int] | None] = ContextVar("starting_log", default=None)
+"""The arguments of JobLog for the job whose task the main process is passing to the pool."""
 
 
 def watch_tasks(pool: Any) -> None:
@@ -67,7 +69,7 @@ def watch_tasks(pool: Any) -> None:
 
     def apply_watched(target: Any, args: Any = (), *more: Any, **options: Any) -> Any:
         if target in (trace.fast_trace_task, trace.trace_task_ret):
-            return apply_async(_trace, (starting_job_url.get(), target, *args), *more, **options)
+            return apply_async(_trace_with_log, (starting_log.get(), target, *args), *more, **options)
         return apply_async(target, args, *more, **options)
 
     pool.apply_async = apply_watched
@@ -125,6 +127,21 @@ def _outside_time_limits(run: _Run) -> Iterator[None]:
         yield
     finally:
         _finishing[pid] = before
+
+
+def _trace_with_log(log_arguments: tuple[str, str, int] | None, *arguments: Any) -> Any:
+    """Adds the log's header to what _trace returns, for TaskRequest. That saves a request for each task."""
+    if log_arguments is None:
+        return _trace(None, *arguments)
+    prepare_output()
+    job_log = JobLog(*log_arguments)
+    try:
+        with logging_to(job_log), contextlib.closing(job_log):
+            returned = _trace(job_log.job_url, *arguments)
+    except BaseException:
+        job_log.send()
+        raise
+    return (*returned, job_log.header)
 
 
 def _trace(job_url: str | None, tracer: Callable[..., Any], *arguments: Any) -> Any:
@@ -223,14 +240,10 @@ def _retry(run: _Run, call: Callable[[], Any]) -> Any:
 
 
 def _report(run: _Run, message: str) -> None:
-    """Sets the job's progress message. It uses a new connection, because a forked child must not share one."""
-    if run.job_url is None:
-        return
-    url = urlsplit(run.job_url)
-    connection = http.client.HTTPConnection(url.netloc, timeout=_MAX_PAUSE_SECONDS)
-    with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(connection):
-        connection.request("POST", f"{url.path}/progress", json.dumps({"message": message}))
-        connection.getresponse()
+    """Sets the job's progress message."""
+    if run.job_url is not None:
+        with contextlib.suppress(httpx.HTTPError):
+            ask_sidecar("POST", f"{run.job_url}/progress", to_json({"message": message}), _MAX_PAUSE_SECONDS)
 
 
 def _store_result(run: _Run, call: Callable[[], Any]) -> Any:

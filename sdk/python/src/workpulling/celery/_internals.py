@@ -16,7 +16,9 @@ from kombu.exceptions import OperationalError
 
 from .._answer import summary
 from .._errors import Cancelled, Delay, Reject
-from ._ending import NotStarted, Unfinished, is_finishing, is_from_backend, starting_job_url
+from .._job import Job
+from .._logs import logging_to
+from ._ending import NotStarted, Unfinished, is_finishing, is_from_backend, starting_log
 
 _KILL_SECONDS = 10
 _TRACEBACK_CHARACTERS = 700  # a flow stores 1 KiB of an answer
@@ -46,10 +48,11 @@ def starts_at_most_once(task: Any) -> bool:
 class TaskRequest:
     """Reports when one of Celery's requests has really ended, which its acknowledgement does not say."""
 
-    def __init__(self, request: Any, job_url: str, on_end: Callable[[Outcome], None]) -> None:
+    def __init__(self, request: Any, job: Job, on_end: Callable[[Outcome], None]) -> None:
         self.in_pool = False
         self._request = request
-        self._job_url = job_url
+        self._log = job._log
+        self._log_arguments = (job.id, job._log.job_url, job._max_log_bytes)
         self._on_end = on_end
         self._kill_at: float | None = None
         self._execute = request.execute_using_pool
@@ -58,6 +61,7 @@ class TaskRequest:
         request.execute_using_pool = self._execute_using_pool
         request.on_success = self._returned
         request.on_failure = self._failed
+        request.on_timeout = logging_to(self._log)(request.on_timeout)
 
     def ignore_eta(self) -> None:
         self._request._eta = None
@@ -100,7 +104,7 @@ class TaskRequest:
 
     def _execute_using_pool(self, pool: Any, **options: Any) -> Any:
         self.in_pool = True
-        starting_job_url.set(self._job_url)
+        token = starting_log.set(self._log_arguments)
         try:
             result = self._execute(pool, **options)
         except exceptions.TaskRevokedError:
@@ -108,6 +112,8 @@ class TaskRequest:
             raise
         except Exception:  # the pool solo raises an error outside the task here
             return self._failed(ExceptionInfo())
+        finally:
+            starting_log.reset(token)
         with contextlib.suppress(AttributeError):  # the pool of threads has no callback for an error outside the task
             result.f.add_done_callback(self._thread_ended)
         return result
@@ -119,10 +125,11 @@ class TaskRequest:
     def _returned(self, returned: Any, **options: Any) -> None:
         if isinstance(returned, ExceptionInfo):  # sys.exit in the pools threads and solo
             return self._failed(returned)
-        failed, value, _ = returned
+        failed, value, seconds, self._log.header = returned
         outcome = self._outcome_of(value, value.internal) if failed else None
         try:
-            self._on_success(returned, **options)
+            with logging_to(self._log):
+                self._on_success((failed, value, seconds), **options)
         finally:
             self._on_end(outcome)
 
@@ -132,7 +139,8 @@ class TaskRequest:
             if isinstance(outcome, Interrupted | Cancelled) or info.type is NotStarted:  # Celery would store a failure
                 state.task_ready(self._request)
             else:
-                self._on_failure(info, *arguments, **options)
+                with logging_to(self._log):
+                    self._on_failure(info, *arguments, **options)
         finally:
             self._on_end(outcome)
 

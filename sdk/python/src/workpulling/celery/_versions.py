@@ -15,7 +15,7 @@ _ATTRIBUTES = {
     "celery.app.trace": "fast_trace_task trace_task_ret",
     "celery.backends.base:Backend": "store_result on_chord_part_return chord_error_from_stack",
     "celery.signals": "task_internal_error task_received",
-    "celery.worker.request:Request": "execute_using_pool on_success on_failure worker_pid store_errors "
+    "celery.worker.request:Request": "execute_using_pool on_success on_failure on_timeout worker_pid store_errors "
     "_already_cancelled _already_revoked _announce_revoked _context",
     "celery.worker.state": "revoked should_stop should_terminate task_ready",
 }
