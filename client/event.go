@@ -1,12 +1,15 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
@@ -22,9 +25,11 @@ type Event struct {
 	Source string
 	// Attributes are the CloudEvents attributes that no other field holds, such as type and subject.
 	Attributes map[string]string
+	// ReplaceByID is set if the event has no Source, and the producer supports Flow.Replace.
+	ReplaceByID bool
 }
 
-// Event reads an unfinished job or a dead letter, with the rights and errors of Payload. It takes the
+// Event reads a job whose payload is kept, with the rights and errors of Payload. It takes the
 // options from job, whose NotBefore can be the end of a back-off. Headers that are not CloudEvents
 // attributes are left out.
 func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
@@ -55,7 +60,12 @@ func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
 	for _, name := range []string{"specversion", "source", "id", "datacontenttype"} {
 		delete(e.Attributes, name)
 	}
-	return e, nil
+	if e.Source == "" {
+		var supported []string
+		supported, err = (&submitter{flow: f}).capabilities(ctx, access.Admin, false)
+		e.ReplaceByID = slices.Contains(supported, "replace-by-id")
+	}
+	return e, err
 }
 
 // splitID returns a source and an id of which a producer makes jobID, or empty strings. It tries the
@@ -81,6 +91,32 @@ func (f *Flow) Resubmit(ctx context.Context, e Event) (_ Receipt, err error) {
 			return Receipt{}, err
 		}
 	}
+	l := e.line()
+	if !l.answered {
+		err = s.send(ctx, []*line{l}, func() {})
+	}
+	if l.receipt.Error != nil {
+		err = l.receipt.Error
+	}
+	return l.receipt, err
+}
+
+// Replace puts an event without a Source in the place of the job with a full id and a sequence. It
+// returns ErrConflict if that job runs, has succeeded or is gone. Like Resubmit, it tries once.
+func (f *Flow) Replace(ctx context.Context, id string, sequence int64, e Event) (Receipt, error) {
+	e.Source = "unused" // an event needs both, and the producer drops them
+	e.ID = "unused"
+	l := e.line()
+	if l.answered {
+		return Receipt{}, l.receipt.Error
+	}
+	return decode[Receipt](f.callOnce(ctx, request{
+		role: access.Admin, method: http.MethodPost, path: "jobs", replaceJob: fmt.Sprintf("%d,%s", sequence, url.PathEscape(id)),
+		contentType: "application/cloudevents+json", body: bytes.NewReader(l.raw),
+	}))
+}
+
+func (e Event) line() *line {
 	l := newLine(0, e.Source, "", e.Submission)
 	if !l.answered {
 		var members map[string]string
@@ -88,10 +124,6 @@ func (f *Flow) Resubmit(ctx context.Context, e Event) (_ Receipt, err error) {
 		maps.Copy(members, e.Attributes)
 		raw, _ := json.Marshal(members) // strings cannot fail
 		l.raw = fmt.Appendf(nil, "%s\n", raw)
-		err = s.send(ctx, []*line{l}, func() {})
 	}
-	if l.receipt.Error != nil {
-		err = l.receipt.Error
-	}
-	return l.receipt, err
+	return l
 }

@@ -42,6 +42,8 @@ type request struct {
 	timeout time.Duration
 	// replace makes the jobs of a submission replace earlier ones.
 	replace bool
+	// replaceJob, unless empty, is the value of the header that names the job to replace.
+	replaceJob string
 	// batch, unless empty, is the batch that they join.
 	batch string
 	// cancellations, unless nil, is the batch's count when the submission began. Only then does the
@@ -74,6 +76,9 @@ func (f *Flow) open(ctx context.Context, r request) (*http.Response, error) {
 	}
 	if r.replace {
 		out.Header.Set("Workpulling-Replace", "true")
+	}
+	if r.replaceJob != "" {
+		out.Header.Set("Workpulling-Replace-Job", r.replaceJob)
 	}
 	if r.batch != "" {
 		out.Header.Set("Workpulling-Batch", url.PathEscape(r.batch))

@@ -74,6 +74,16 @@ func (d *decoded) takeFileName() {
 	}
 }
 
+// withID gives an event another job's id. It drops the event's own, so that a handler sees that job's.
+func (d *decoded) withID(id string) decoded {
+	job := d.job
+	job.MessageID = id
+	for _, name := range []string{"specversion", "source", "id"} {
+		delete(job.Headers, protocol.HeaderCloudEvent+name)
+	}
+	return decoded{job: job, err: d.err}
+}
+
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", protocol.ErrInvalid, fmt.Sprintf(format, args...))
 }

@@ -17,7 +17,7 @@ const reservedPrefix = "workpulling"
 var notOptions = map[string]bool{
 	strings.ToLower(headerReplace): true, strings.ToLower(headerCompare): true, strings.ToLower(headerBatch): true,
 	strings.ToLower(headerResume): true, strings.ToLower(headerCancellations): true, extensionFile: true, strings.ToLower(headerType): true,
-	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true,
+	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true, strings.ToLower(headerReplaceJob): true,
 	"ce-workpullingmessageid": true, "ce-workpullingattempt": true, "ce-workpullingsequence": true, "ce-workpullingredelivered": true,
 	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true,
 }

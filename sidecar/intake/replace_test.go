@@ -128,6 +128,29 @@ func TestReplacingAnotherCallersJobNeedsTheRightToRemoveIt(t *testing.T) {
 	}
 }
 
+func TestReplacingByIDNeedsThatJobAndTheRightToRemoveIt(t *testing.T) {
+	rights := &grants{}
+	w := newWorld(t, func(_ *endpoint.ProducerOptions, o *intake.Options) { o.Authorizer = rights })
+	h := w.server.Config.Handler
+	byID := func(job string) string {
+		return "POST jobs Content-Type:application/cloudevents+json Workpulling-Replace-Job:" + job +
+			` {"specversion":"1.0","source":"s","id":"i","type":"mail","data":"new"}`
+	}
+	rights.verbs.Store(&[]string{"create"})
+	payload := play(t, h, []step{
+		{"admin", later + "a old", 201, `"sequence":1`},
+		{"tester", byID("1,%7Cadmin%7Ca"), 403, "not the caller's own"},
+		{"admin", byID("2,|admin|a"), 409, "look the job up"},
+		{"admin", byID("1,|admin|b"), 409, "look the job up"},
+		{"admin", byID("0,|admin|b"), 400, "sequence"},
+		{"admin", later + "a Workpulling-Replace-Job:1,|admin|a new", 400, "Content-Type"},
+		{"admin", byID("1,%7Cadmin%7Ca"), 201, `"id":"|admin|a"`},
+		{"admin", byID("1,|admin|a"), 409, "look the job up"},
+		{"admin", "GET jobs/a/payload", 200, "new"},
+	}...)
+	NewWithT(t).Expect([]string{payload.Header().Get("Ce-Type"), payload.Header().Get("Ce-Id")}).To(Equal([]string{"mail", ""}))
+}
+
 func TestAReplacementKeepsItsPlaceInAStrictKey(t *testing.T) {
 	g, a := NewWithT(t), newAPIs(t, false)
 	h := a.server.Config.Handler

@@ -13,6 +13,8 @@ import (
 const (
 	// headerReplace makes each job of a request replace an earlier one with its id.
 	headerReplace = "Workpulling-Replace"
+	// headerReplaceJob has the sequence and the full id of the job that a single event replaces.
+	headerReplaceJob = "Workpulling-Replace-Job"
 	// headerCompare makes a request store nothing, and only compare its jobs with those that have their ids.
 	headerCompare = "Workpulling-Compare"
 	// headerBatch names the batch that the jobs of a request join.
@@ -30,6 +32,8 @@ type sender struct {
 	jobs.Request
 	// compareOnly is set if nothing is to be stored.
 	compareOnly bool
+	// replacedID is the id in headerReplaceJob.
+	replacedID string
 	// service has a producer only for replacements, comparisons and batches.
 	service jobs.Service
 }
@@ -40,6 +44,9 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 	from.Replace, err = parseBool("the header "+headerReplace, r.Header.Values(headerReplace))
 	if err == nil {
 		from.compareOnly, err = parseBool("the header "+headerCompare, r.Header.Values(headerCompare))
+	}
+	if err == nil {
+		err = from.readReplacedJob(r.Header)
 	}
 	names := r.Header.Values(headerBatch)
 	if err != nil || !from.Replace && !from.compareOnly && len(names) == 0 {
@@ -57,6 +64,25 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 		return from, err
 	}
 	return from, from.service.CheckBatch(r.Context(), from.Name)
+}
+
+func (from *sender) readReplacedJob(header http.Header) error {
+	values := header.Values(headerReplaceJob)
+	if len(values) == 0 {
+		return nil
+	}
+	number, id, _ := strings.Cut(values[0], ",")
+	sequence, err := strconv.ParseInt(number, 10, 64)
+	if err != nil || sequence <= 0 || id == "" || len(values) > 1 {
+		return malformed("the header %s must be one job's sequence, a comma and its percent-encoded id", headerReplaceJob)
+	}
+	if mediaType(header) != typeEvent || from.compareOnly || len(header.Values(headerBatch)) > 0 {
+		return malformed("the header %s needs Content-Type %s, and excludes %s and %s", headerReplaceJob, typeEvent, headerCompare, headerBatch)
+	}
+	from.Replace = true
+	from.OnlySequence = sequence
+	from.replacedID = percentDecode(id)
+	return nil
 }
 
 // readResumption reads the headers that relate a submission to the earlier course of its batch.

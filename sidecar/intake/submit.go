@@ -73,6 +73,9 @@ func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind strin
 	if err != nil {
 		return nil, err
 	}
+	if from.replacedID != "" {
+		jobs[0] = jobs[0].withID(from.replacedID)
+	}
 	extendDeadline(w, wait+i.options.StoreTimeout)
 	spans := i.startSpans(r.Context(), r.Header, jobs)
 	answers := i.store(r.Context(), from, jobs)

@@ -18,6 +18,9 @@ import (
 // CanReplace is the name of the capability to replace jobs.
 const CanReplace = "replace"
 
+// canReplaceByID is that of replacing a job that is named by its full id and sequence.
+const canReplaceByID = "replace-by-id"
+
 // concurrentPlans is how many jobs of one request are looked up at a time.
 const concurrentPlans = 8
 
@@ -60,10 +63,10 @@ func (p ReplacementPlan) notReplaced() (reason, state string) {
 }
 
 // plan gives each entry its plan, or the reason why it may not replace another.
-func (s Service) plan(ctx context.Context, entries []*Entry) {
+func (s Service) plan(ctx context.Context, onlySequence int64, entries []*Entry) {
 	concurrently(len(entries), func(n int) {
 		if e := entries[n]; e.Err == nil {
-			e.Plan, e.Err = s.PlanReplacement(ctx, e.Job)
+			e.Plan, e.Err = s.PlanReplacement(ctx, e.Job, onlySequence)
 			e.Plan.made = e.Err == nil
 		}
 	})
@@ -83,8 +86,11 @@ func concurrently(count int, do func(n int)) {
 
 // PlanReplacement finds the job that a submission would replace, and checks that the caller may do
 // that. The caller must have been admitted to submit.
-func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (ReplacementPlan, error) {
+func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequence int64) (ReplacementPlan, error) {
 	old, err := s.record(ctx, parts{content: true, details: true}, job.MessageID)
+	if onlySequence != 0 && (err == nil || errors.Is(err, endpoint.ErrNotFound)) {
+		err = s.checkNamed(old, onlySequence)
+	}
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
 		return ReplacementPlan{}, nil
@@ -111,6 +117,15 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (Replace
 		r.Place = cmp.Or(old.Schedule.Place, old.StoreSeq)
 	}
 	return ReplacementPlan{Replaces: r, found: old.StoreSeq}, nil
+}
+
+// checkNamed guards a replacement by full id, which can lie in another account's scope. Such a caller
+// must not create the id, or compare content without the right to replace it.
+func (s Service) checkNamed(old Record, sequence int64) error {
+	if old.StoreSeq != sequence || old.forgotten || old.Status == queue.StatusConfirmed {
+		return &Error{Problem: AlreadyFinished, Text: "no job with this id and sequence can be replaced; look the job up again"}
+	}
+	return s.mayReplace(old)
 }
 
 // Compare stores nothing, and answers each entry with the sequence of the job that has its id, if there

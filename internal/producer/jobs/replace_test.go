@@ -77,7 +77,7 @@ func TestAReplacementIsPlannedAlikeDuringAndAfterTheLoad(t *testing.T) {
 		s, finishLoad := blockedKey(t, true)
 		plans := func() (all []string) {
 			for _, job := range []protocol.Job{keyedJob("first", "k", "new"), keyedJob("second", "k", "new"), keyedJob("first", "", "new")} {
-				if plan, err := s.PlanReplacement(t.Context(), job); err != nil {
+				if plan, err := s.PlanReplacement(t.Context(), job, 0); err != nil {
 					all = append(all, fmt.Sprint("invalid: ", errors.Is(err, protocol.ErrInvalid)))
 				} else {
 					all = append(all, fmt.Sprint("place ", plan.Replaces.Place))
@@ -131,7 +131,7 @@ func TestRepeatsOfAnUnblockingReplacementMakeNoRoomForOtherJobs(t *testing.T) {
 		s, finishLoad := blockedKey(t, true)
 		finishLoad()
 		job := keyedJob("first", "k", "new")
-		plan, err := s.PlanReplacement(t.Context(), job)
+		plan, err := s.PlanReplacement(t.Context(), job, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

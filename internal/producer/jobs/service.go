@@ -52,7 +52,7 @@ func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	capabilities, err := s.Producer.Capabilities(ctx)
 	names := capabilities.Names()
 	if capabilities.Has(protocol.CanInspect) {
-		names = append(names, CanReplace)
+		names = append(names, CanReplace, canReplaceByID)
 	}
 	if err != nil {
 		return names, err

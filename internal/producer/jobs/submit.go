@@ -29,6 +29,8 @@ type Request struct {
 	}
 	// MustAcknowledge keeps the refusal of a repeat whose job is not acknowledged yet.
 	MustAcknowledge bool
+	// OnlySequence, unless 0, makes Replace refuse a job unless the one with its id has this sequence.
+	OnlySequence int64
 }
 
 // Entry is one job of a submission, and what became of it.
@@ -83,7 +85,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 		return
 	}
 	if r.Replace {
-		s.plan(ctx, all)
+		s.plan(ctx, r.OnlySequence, all)
 	}
 	intent, err := s.announce(ctx, r.Submission, all)
 	if err != nil {
@@ -203,7 +205,7 @@ func (s Service) replan(ctx context.Context, r Request, entries []*Entry) {
 			}
 			return
 		}
-		s.plan(ctx, again)
+		s.plan(ctx, r.OnlySequence, again)
 		r.store(ctx, again)
 	}
 }
