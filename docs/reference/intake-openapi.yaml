@@ -51,6 +51,12 @@ paths:
             Puts each job in the place of an earlier one with its id that waits, was cancelled or is a dead letter. While workers reconnect to a
             restarted producer, the request waits, and can end with 503.
           schema: {type: boolean}
+        - name: Workpulling-Replace-Job
+          in: header
+          description: >-
+            A job's sequence, a comma and its percent-encoded full id. One structured event replaces that job, as with Workpulling-Replace, and takes
+            its id. The answer is 409 if no such job exists or it has succeeded. It needs the capability replace-by-id.
+          schema: {type: string}
         - name: Workpulling-Compare
           in: header
           description: >-
@@ -544,6 +550,7 @@ paths:
                               id: {type: string}
                               sequence: {type: integer, minimum: 1}
                               seconds: {type: number, description: 'How long the job has run.'}
+                              type: {type: string}
                               progress:
                                 type: object
                                 required: [percent]
@@ -565,7 +572,7 @@ paths:
       description: Needs the verb `create` or `get`. A producer without optional features can answer 404.
       responses:
         '200':
-          description: Among scheduling, cancel, results, checkpoints, inspection, callbacks, replace, batches and resume. Later releases may add more.
+          description: Among scheduling, cancel, results, checkpoints, inspection, callbacks, replace, replace-by-id, batches and resume. Later releases may add more.
           content:
             application/json:
               schema:
@@ -1470,6 +1477,7 @@ components:
               failedAt: {type: string, format: date-time}
               durationSeconds: {type: number, minimum: 0, description: 'The median of the latest 32 attempts.'}
               waitSeconds: {type: number, minimum: 0, description: 'The median of the latest 32 waits for a first attempt.'}
+              running: {type: integer, minimum: 1, description: 'Its jobs among those that the workers list.'}
     Schedule:
       type: object
       required: [name, when]

@@ -20,6 +20,8 @@ type WorkerActivity struct {
 // RunningJob is a job that a worker has started.
 type RunningJob struct {
 	Ref queue.JobRef
+	// Type is empty for the default type, and for a job that an earlier producer dispatched.
+	Type string
 	// Held is how long ago the job was dispatched.
 	Held time.Duration
 	// Running is how long ago the worker reported its start. It leaves out the time as a prefetched job.
@@ -45,6 +47,7 @@ func (c *Controller) Activity(now Now, maxJobs int) []WorkerActivity {
 				continue
 			}
 			running := RunningJob{Ref: j.Ref(), Held: now - j.sentAt, Running: now - j.startedAt}
+			running.Type, _ = j.taskName()
 			if r := b.reports[seq]; r != nil {
 				running.Progress = r.progress
 			}

@@ -22,6 +22,8 @@ type Failure struct {
 	DeadLettered bool
 	// Type is the CloudEvents type. It is empty if the job has none, or if an earlier producer began the try.
 	Type string
+	// FullReason is set for OnJobFailed. It includes the handler's response, which may quote the payload.
+	FullReason string
 }
 
 // failureHistory is what the Controller remembers about a job that has failed. It is not stored.

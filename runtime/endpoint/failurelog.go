@@ -40,6 +40,7 @@ func (l *failureLog) add(now time.Time, f delivery.Failure) {
 		l.suppressed++
 		return
 	}
+	f.FullReason = f.Reason
 	f.Reason = protocol.WithoutResponse(f.Reason)
 	l.listener(f, l.suppressed)
 	l.suppressed = 0

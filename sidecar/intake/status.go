@@ -48,7 +48,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 			Stored: stats.Accepted, Confirmed: stats.Confirmed, FailedAttempts: stats.Nacked, DeadLettered: stats.DeadLettered, Cancelled: stats.Cancelled,
 		},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys,
-		KeepsResults: s.Producer.KeepsResults(), Workers: make([]jobjson.Worker, len(workers)), Tasks: tasksView(stats.Tasks),
+		KeepsResults: s.Producer.KeepsResults(), Workers: make([]jobjson.Worker, len(workers)), Tasks: tasksView(stats.Tasks, workers),
 	}
 	if !report.QueueAvailable {
 		view.QueueProblem, view.QueueLacksMemory = report.QueueMessage, report.QueueCode == runtimeconfig.QueueNoMemory
@@ -109,7 +109,7 @@ func workerViewOf(w delivery.WorkerActivity) jobjson.Worker {
 	}
 	for n, job := range w.Jobs {
 		view.Jobs[n] = jobjson.RunningJob{
-			ID: job.Ref.MessageID, Sequence: job.Ref.StoreSeq, Seconds: seconds(job.Running),
+			ID: job.Ref.MessageID, Sequence: job.Ref.StoreSeq, Seconds: seconds(job.Running), Type: job.Type,
 			Progress: jobjson.Progress{Percent: job.Progress.Percent, Message: job.Progress.Message},
 		}
 	}

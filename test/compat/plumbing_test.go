@@ -38,6 +38,8 @@ var allowedExports = map[string]string{
 	"./runtime/delivery.StartHandler.Log":                     "logs and inputs travel in this released struct",
 	"./runtime/endpoint.Attempt.Log":                          "handlers report through this released type",
 	"./runtime/endpoint.(*Producer).History":                  "a look-up reads the settings from this released type",
+	"./runtime/delivery.Failure.FullReason":                   "a run's screen receives this released struct",
+	"./runtime/delivery.RunningJob.Type":                      "a flow's status is built from this released struct",
 }
 
 // unlistedExports returns the additions outside openPackages for which reasons has none.

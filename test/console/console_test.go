@@ -40,7 +40,7 @@ func TestFindAFailingJobAndRedriveItByKeyboard(t *testing.T) {
 	b.awaits("document.querySelectorAll('.chart canvas').length", Equal("4"))
 	b.awaits("getComputedStyle(document.querySelector('main:focus')).outlineStyle", Equal("none"))
 	b.press("3")
-	b.sees("#groups", "the handler answered 500")
+	b.awaits("document.querySelector('#groups a.row')?.innerText", Equal("customer 17 has no address"))
 	b.press("jj" + kb.Enter)
 	b.sees("#reason", "customer 17 has no address")
 	b.sees("#attempts", "Attempt 2 failed")

@@ -119,7 +119,7 @@ func TestEditNamesWhatHappenedMeanwhile(t *testing.T) {
 	b.sees("[id^=payload] pre", "changed")
 }
 
-func TestEditOfAJobWithoutASourceGetsANewID(t *testing.T) {
+func TestEditOfAJobWithoutASourceReplacesIt(t *testing.T) {
 	r := startRun(t, keepResults)
 	request, err := http.NewRequest(http.MethodPost, "http://localhost/v1/flows/orders/jobs", strings.NewReader("reject no stock"))
 	r.Expect(err).NotTo(HaveOccurred())
@@ -129,11 +129,30 @@ func TestEditOfAJobWithoutASourceGetsANewID(t *testing.T) {
 	b.click("#flow-orders a.bad")
 	b.click("#letters a.row")
 	b.click("#edit")
-	b.sees("#resubmit", "the job gets the new id console-")
-	b.screenshot("edit-new-id")
+	b.sees("#resubmit", "keeps its id")
+	b.screenshot("edit-by-id")
 	b.typeAt("0", "9", "in")
 	b.click("#resubmit button")
-	b.sees("#toasts", "under a new id")
+	b.sees("#toasts", "Replaced the job.")
 	b.sees("[id^=result] pre", "in stock")
-	b.sees("#tab-dead-letters", "1")
+	b.sees("#job-id", "|plain")
+	b.press("3")
+	b.sees("main", "No dead letters")
+}
+
+func TestSubmitATaskAndRunItAgain(t *testing.T) {
+	r := startRun(t, keepResults+", history: {inputs: Enabled}")
+	b := openBrowser(t, r.origin+"/flows/orders/submit#token="+r.token)
+	b.click("[name=task]")
+	b.press("mail" + kb.Tab + "to ana")
+	b.click("#submit button")
+	b.click("#run-again")
+	b.sees("#resubmit", "runs again as the new job")
+	b.click("#resubmit button")
+	b.sees("#result-2 pre", "to ana")
+	b.press("2")
+	b.click("#state-confirmed")
+	b.sees("#job-2 .task", "mail")
+	b.click("#job-1 summary")
+	b.sees("#job-1 pre", "to ana")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/spreadsheet"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
@@ -122,7 +123,7 @@ func (p *resultPrinter) print(result client.BatchResult) {
 		p.unfinished++
 	case result.State != queue.StatusConfirmed:
 		p.failed++
-		problem = "it is " + result.State + unlessZero(": %s", result.Reason)
+		problem = "it is " + result.State + unlessZero(": %s", jobtext.Failure(result.Reason))
 	case result.Error != "":
 		p.unread++
 		problem = result.Error

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/overview"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -98,7 +99,7 @@ func listDeadLettersCommand(target *targetFlags) *cobra.Command {
 func listDeadLetters(letters []client.DeadLetter) table {
 	t := table{{"ID", "FAILED", "ATTEMPTS", "REASON", "TYPE"}}
 	for _, letter := range letters {
-		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), letter.Reason, letter.Type)
+		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), jobtext.Failure(letter.Reason), letter.Type)
 	}
 	return t.compact()
 }
@@ -110,7 +111,7 @@ func listGroups(groups []client.DeadLetterBreakdown) table {
 		if reason := g.Latest.Reason; reason != g.Reason { // shows what the wildcards stand for
 			response = strings.TrimPrefix(reason, protocol.WithoutResponse(reason)+"; response: ")
 		}
-		t.add(fmt.Sprint(g.Count), g.Reason, g.Latest.ID, age(g.Latest.Since)+" ago", response, typeCounts(g.Types))
+		t.add(fmt.Sprint(g.Count), jobtext.Group(g.Reason), g.Latest.ID, age(g.Latest.Since)+" ago", response, typeCounts(g.Types))
 	}
 	return t.compact()
 }

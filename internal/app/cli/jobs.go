@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -105,9 +106,8 @@ func listJobsCommand(target *targetFlags) *cobra.Command {
 			return err
 		}
 		err = printPage(cmd, out, page, "jobs", listJobs)
-		hasHistory := slices.ContainsFunc(page.Items, func(job client.Job) bool { return job.State == queue.StatusConfirmed })
-		if hasHistory && page.Next != 0 && filter.Since.IsZero() && out.format == "" {
-			fmt.Fprintln(cmd.ErrOrStderr(), "The oldest jobs come first. For current ones, use --since 10m or --state unfinished.")
+		if page.Next != 0 && out.format == "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "The oldest jobs come first. For newer ones, use --since, as in --since 10m, or select by --state or --type.")
 		}
 		return err
 	})
@@ -117,7 +117,7 @@ func listJobsCommand(target *targetFlags) *cobra.Command {
 func getJobCommand(target *targetFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "get FLOW ID", Short: "Show a job's state, progress and attempts", Args: usageArgs(cobra.ExactArgs(2)),
+		Use: "get FLOW ID", Short: "Show a job's state, input, attempts and logs", Args: usageArgs(cobra.ExactArgs(2)),
 		Example: `  # Why does this job fail?
   workpulling jobs get orders order-17
 
@@ -136,7 +136,11 @@ func getJobCommand(target *targetFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return out.printOr(cmd.OutOrStdout(), job, describeJob(job))
+		var text string
+		if out.format == "" {
+			text = describeJob(job, target.hint(cmd, waitsFor(cmd.Context(), flow, job)), describeInput(cmd.Context(), flow, job))
+		}
+		return out.printOr(cmd.OutOrStdout(), job, text)
 	})
 	return cmd
 }
@@ -145,7 +149,7 @@ const contentLong = "A file or pipe receives the exact bytes. On a terminal, con
 
 func payloadCommand(target *targetFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "payload FLOW ID", Short: "Print the payload of an unfinished job or a dead letter", Long: contentLong,
+		Use: "payload FLOW ID", Short: "Print a job's payload, if the flow still has it", Long: contentLong,
 		Example: "  workpulling jobs payload orders order-17 > order.json",
 		Args:    usageArgs(cobra.ExactArgs(2)),
 		RunE: target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
@@ -172,7 +176,7 @@ func resultCommand(target *targetFlags) *cobra.Command {
 			if err != nil && !errors.Is(err, client.ErrNotFound) {
 				return err
 			} else if err == nil && job.State != queue.StatusConfirmed {
-				return fmt.Errorf("%w: job %q is %s%s", errJobsFailed, job.ID, job.State, unlessZero(": %q", job.Reason))
+				return fmt.Errorf("%w: job %q is %s%s", errJobsFailed, job.ID, job.State, unlessZero(": %q", jobtext.Failure(job.Reason)))
 			}
 		}
 		content, err := flow.Result(cmd.Context(), args[1])

@@ -26,3 +26,15 @@ func TestAJobSaysThatItsFailureUsedNoAttempt(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobShowsItsTaskItsInputAndWhatHoldsIt(t *testing.T) {
+	s := startSteeredSpec(t, "history: {inputs: Enabled}")
+	s.prints("submit jobs --batch-id done --wait --lines "+s.file("one", "ana\x1b\n"), 0)
+	s.prints("jobs get jobs done-1", 0, `Input:\n  ana\\x1b\n`, `Logs: +off`)
+	s.prints("submit jobs --batch-id long --type export --lines "+s.file("rows", "hold\nhold\nhold\n"), 0)
+	s.until("status jobs --interval 0", `(?s)\nexport +0 +0 +2\n.*long-1 +\S+ +export\n`)
+	s.prints("jobs get jobs long-1", 0, `Started: `)
+	s.prints("jobs get jobs long-3", 0, `Waits for: +a free slot: 2 of 2 are busy`)
+	s.prints("jobs cancel jobs --all --yes", 0)
+	s.until("jobs get jobs long-1", `echoes-0 +cancelled\n`)
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/shell"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
@@ -33,6 +34,9 @@ type jobLines struct {
 	complete bool
 	// since, unless it is zero, precedes the job's first line.
 	since time.Time
+	// stored has the attempts whose stored log has not been printed. missing says why the job has none.
+	stored  []client.Attempt
+	missing string
 }
 
 // findJob resolves --job. A job's lines can outlast its record, and reading them needs other rights
@@ -61,9 +65,12 @@ func (f *logsFlags) findJob(cmd *cobra.Command, flow string) (jobLines, error) {
 }
 
 func linesOf(job client.Job) jobLines {
-	lines := jobLines{id: job.ID, pattern: linePattern("", job.ID), since: job.StoredAt}
+	lines := jobLines{id: job.ID, pattern: linePattern("", job.ID), since: job.StoredAt, missing: jobtext.MissingLogs(job)}
 	for _, attempt := range job.History {
 		lines.workers = append(lines.workers, attempt.Worker)
+		if attempt.Log != nil {
+			lines.stored = append(lines.stored, attempt)
+		}
 	}
 	// The history drops old attempts, and can lack the one that was cancelled or succeeded.
 	if n := len(job.History); n > 0 && n < queue.MaxHistory && !slices.Contains(lines.workers, "") {
@@ -106,7 +113,7 @@ func (j jobLines) storedOutput(flow string) string {
 // noLine reports that the job has no line. That is an error if the job is unknown too.
 func (j jobLines) noLine(cmd *cobra.Command) error {
 	fmt.Fprintf(cmd.ErrOrStderr(), "No line carries the id %s. The job has not logged anything, or its lines are no longer kept. "+
-		"Only the SDKs' log records and a command's standard error get the id.\n", terminal.Line(j.id))
+		"Only the SDKs' lines and a command's standard error get the id.%s\n", terminal.Line(j.id), unlessZero(" Stored logs: %s.", j.missing))
 	if errors.Is(j.lookUpErr, client.ErrNotFound) {
 		return j.lookUpErr
 	}

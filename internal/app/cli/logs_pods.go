@@ -50,6 +50,8 @@ type podLogs struct {
 	mu sync.Mutex // keeps lines whole, and guards the rest
 	// expected are the pods whose removal is reported: those that had the job, or have printed a line.
 	expected map[string]bool
+	// hadLines are the pods whose own output had a line, so that their stored logs would repeat it.
+	hadLines map[string]bool
 	// printed is set by the first line, and pointed once the user knows of the stored output.
 	printed, pointed bool
 }
@@ -70,10 +72,17 @@ func (f *logsFlags) printPodLogs(cmd *cobra.Command, flow string, pools []client
 // run prints the logs, and says which of them are missing.
 func (p *podLogs) run(ctx context.Context, pools []client.Pool) error {
 	p.expected = map[string]bool{}
+	p.hadLines = map[string]bool{}
 	for _, worker := range p.job.workers {
 		p.expected[worker] = true
 	}
+	for _, attempt := range p.job.stored {
+		delete(p.expected, attempt.Worker)
+	}
 	pods, err := p.list(ctx)
+	p.printed = p.printStored(p.cmd, func(worker string) bool {
+		return !slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Name == worker })
+	})
 	if err != nil {
 		return err
 	}
@@ -84,8 +93,13 @@ func (p *podLogs) run(ctx context.Context, pools []client.Pool) error {
 	if len(logs) == 0 && p.jobID == "" {
 		p.notef(p.cmd, "No selected container has such output yet; see `workpulling status %s`.", p.flow)
 	}
-	switch err = p.print(ctx, logs); {
-	case err != nil || p.printed:
+	err = p.print(ctx, logs)
+	printedStored := p.printStored(p.cmd, func(worker string) bool { return !p.hadLines[worker] })
+	if len(p.job.stored) > 1 && slices.ContainsFunc(logs, func(log containerLog) bool { return log.previous }) {
+		p.pointToStoredOutput() // the kubelet has dropped the output from before earlier restarts
+	}
+	switch {
+	case err != nil || p.printed || printedStored:
 	case p.jobID != "":
 		if err = p.job.noLine(p.cmd); p.job.lookUpErr == nil {
 			p.pointToStoredOutput()
@@ -301,5 +315,6 @@ func (p *podLogs) println(log containerLog, line string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.printed, p.expected[log.pod] = true, true
+	p.hadLines[log.pod] = true
 	fmt.Fprintln(p.cmd.OutOrStdout(), terminal.Text("["+log.prefix+"] "+line))
 }

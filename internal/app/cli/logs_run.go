@@ -44,11 +44,17 @@ func (f *logsFlags) printRunLog(cmd *cobra.Command, flow string, pools []client.
 			return err
 		}
 		var lines []string
+		prefixes := map[string]bool{}
 		for line := range strings.Lines(text) {
 			if prefix := selected.FindString(line); prefix != "" && f.job.has(line[len(prefix):]) {
 				lines, found = append(lines, terminal.Text(line)), true
+				prefixes[prefix] = true
 			}
 		}
+		if f.printStored(cmd, func(worker string) bool { return !prefixes["["+worker+"] "] }) {
+			found = true
+		}
+		f.job.stored = nil // the output had the others
 		if tail >= 0 {
 			lines = lines[max(len(lines)-int(tail), 0):]
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/kube/restclient"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -126,6 +127,13 @@ func TestLogsOfPods(t *testing.T) {
 		}
 		return linesOf(job)
 	}
+	logged := func(id string, workers ...string) jobLines {
+		job := client.Job{ID: id, State: "dead-lettered"}
+		for i, worker := range workers {
+			job.History = append(job.History, client.Attempt{Number: i + 1, Worker: worker, Log: &jobjson.Log{Text: "kept\x1b\n", Size: 9000, Cut: true}})
+		}
+		return linesOf(job)
+	}
 	for name, c := range map[string]struct {
 		job        jobLines
 		pool       string
@@ -135,11 +143,15 @@ func TestLogsOfPods(t *testing.T) {
 			job: ranOn("ana|1", "dead-lettered", "c", "a"), notes: `^$`,
 			out: `^\[c\] .*previous=true since=2026-01-01T11:55:00Z\n\[c\] .*previous= .*\n\[a\] .*\n$`,
 		},
-		"a removed worker":     {job: ranOn("ana|1", "dead-lettered", "z"), out: `^$`, notes: `^Pod z was removed.*\n.*jobs get f 'ana\|1'.*\nNo line.*\n$`},
-		"an unrecorded worker": {job: ranOn("ana|1", "confirmed", "a"), out: `\[b\] `, notes: `^$`},
-		"another pool":         {job: ranOn("ana|1", "stored", "a"), pool: "q", out: `^$`, notes: `^No line`},
-		"a long line":          {job: ranOn("ana|long", "stored", "a"), out: `^\[a\] \[ana\|long\] x+\n\[a\] x+end\n$`, notes: `^$`},
-		"all jobs":             {out: `other`, notes: `^Pool q is scaled to zero.*\n.*jobs get f ID.*\n$`},
+		"only the removed worker's stored log": {
+			job: logged("ana|1", "z", "a"), out: `^\[z\] kept\\x1b\n\[a\] INFO.*\n$`, notes: `^Stored log of attempt 1 \(cut.*9000 bytes\):\n$`,
+		},
+		"a pod without the lines": {job: logged("ana|2", "a"), out: `^\[a\] kept.*\n$`, notes: `^Stored log.*\n$`},
+		"a removed worker":        {job: ranOn("ana|1", "dead-lettered", "z"), out: `^$`, notes: `^Pod z was removed.*\n.*jobs get f 'ana\|1'.*\nNo line.*\n$`},
+		"an unrecorded worker":    {job: ranOn("ana|1", "confirmed", "a"), out: `\[b\] `, notes: `^$`},
+		"another pool":            {job: ranOn("ana|1", "stored", "a"), pool: "q", out: `^$`, notes: `^No line`},
+		"a long line":             {job: ranOn("ana|long", "stored", "a"), out: `^\[a\] \[ana\|long\] x+\n\[a\] x+end\n$`, notes: `^$`},
+		"all jobs":                {out: `other`, notes: `^Pool q is scaled to zero.*\n.*jobs get f ID.*\n$`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out, notes strings.Builder

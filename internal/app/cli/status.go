@@ -14,9 +14,11 @@ import (
 	"golang.org/x/term"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/overview"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
 
 // rateWindow is the time over which --watch averages rates.
@@ -28,6 +30,8 @@ type flowStatus struct {
 	Rates *client.Rates `json:"rates,omitempty"`
 	// BlockedBy says what holds back the oldest blocked job.
 	BlockedBy string `json:"blockedBy,omitempty"`
+	// retrying has the exception of a retrying job, which no diagnosis may quote.
+	retrying string
 }
 
 // statusView reads and shows the status of one flow or of all.
@@ -91,6 +95,9 @@ func (v *statusView) run(cmd *cobra.Command, args []string) error {
 		if status.Live != nil && status.Counts != nil && status.Counts.Blocked > 0 {
 			status.BlockedBy = oldestBlockedBy(ctx, flow)
 		}
+		if status.Live != nil && status.Live.Totals.FailedAttempts > 0 && status.Diagnosis.Health != client.HealthOK && v.output.format == "" {
+			status.retrying = oldestFailure(ctx, flow)
+		}
 		lines := []string{v.diagnosis(cmd, status.Diagnosis)}
 		for _, d := range status.OtherProblems {
 			lines = append(lines, v.diagnosis(cmd, d))
@@ -106,6 +113,14 @@ func oldestBlockedBy(ctx context.Context, flow *client.Flow) string {
 		return ""
 	}
 	return page.Items[0].BlockedBy
+}
+
+func oldestFailure(ctx context.Context, flow *client.Flow) string {
+	page, err := flow.Jobs(ctx, client.JobFilter{State: jobjson.StateRetrying}, 0, 1)
+	if err != nil || len(page.Items) == 0 {
+		return ""
+	}
+	return jobtext.Failure(page.Items[0].LastFailure.Reason) + " (job " + page.Items[0].ID + ")"
 }
 
 // repeat calls show once, or with --watch until the command is interrupted. A watch outlasts an

@@ -11,14 +11,19 @@ func describeTasks(tasks *client.Tasks) string {
 	if tasks == nil {
 		return ""
 	}
-	t := table{{"TASK", "STATE", "SUCCEEDED", "FAILED ATTEMPTS", "LAST FAILURE", "TYPICAL DURATION", "TYPICAL WAIT"}}
+	t := table{{"TASK", "STATE", "SUCCEEDED", "FAILED ATTEMPTS", "LAST FAILURE", "TYPICAL DURATION", "TYPICAL WAIT", "RUNNING"}}
 	for _, task := range tasks.Items {
 		state := ""
 		if task.Failing {
 			state = "failing"
 		}
+		var took, waited string
+		if task.Succeeded+task.FailedAttempts > 0 {
+			took = span(task.DurationSeconds)
+			waited = span(task.WaitSeconds)
+		}
 		t.add(task.Type, state, fmt.Sprint(task.Succeeded), fmt.Sprint(task.FailedAttempts), unlessZero("%s ago", age(task.FailedAt)),
-			span(task.DurationSeconds), span(task.WaitSeconds))
+			took, waited, unlessZero("%d", task.Running))
 	}
 	var notes table
 	notes.addField("Counted since", moment(tasks.Since))

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 )
 
 // jobsPerWorker is how many of a worker's running jobs the text shows.
@@ -45,13 +46,14 @@ func summarizeFlow(s flowStatus) (t table) {
 	if c := s.Counts; c != nil {
 		t.addField("Jobs", fmt.Sprintf("%d running, %d runnable, %d blocked, %d scheduled", c.Running, c.Runnable, c.Blocked, c.Scheduled))
 		t.addField("Blocked by", s.BlockedBy)
+		t.addField("Retrying", s.retrying)
 		t.addField("Dead letters", fmt.Sprint(c.DeadLetters))
 	}
 	if r := s.Rates; r != nil && s.Counts != nil {
 		t.addField("Per second", fmt.Sprintf("%s stored, %s succeeded, %s failed", rateText(r.Stored), rateText(r.Confirmed), rateText(r.FailedAttempts)))
-		if r.SecondsToEmpty > 0 {
-			t.addField("Empty in", "about "+span(max(r.SecondsToEmpty, 1)))
-		} else if s.Counts.Runnable > 0 {
+		if left := jobtext.SecondsToEmpty(r, s.Live); left > 0 {
+			t.addField("Empty in", "about "+span(max(left, 1)))
+		} else if r.SecondsToEmpty == 0 && s.Counts.Runnable > 0 {
 			t.addField("Empty in", "unknown: the backlog is not shrinking, or too few jobs ended during the sample")
 		}
 	}
@@ -94,17 +96,17 @@ func listPools(pools []client.Pool) table {
 }
 
 func listWorkers(workers []client.Worker) table {
-	t := table{{"WORKER", "STATE", "BUSY", "JOB", "FOR", "PROGRESS"}}
+	t := table{{"WORKER", "STATE", "BUSY", "JOB", "FOR", "PROGRESS", "TASK"}}
 	for _, w := range workers {
 		first := len(t)
 		shown := w.Jobs[:min(len(w.Jobs), jobsPerWorker)]
 		for _, job := range shown {
-			t.add("", "", "", job.ID, span(job.Seconds), progressText(job.Progress))
+			t.add("", "", "", job.ID, span(job.Seconds), progressText(job.Progress), job.Type)
 		}
 		if more := w.Busy - len(shown); more > 0 {
-			t.add("", "", "", fmt.Sprintf("(%d more)", more), "", "")
+			t.add("", "", "", fmt.Sprintf("(%d more)", more), "", "", "")
 		} else if len(shown) == 0 {
-			t.add("", "", "", "", "", "")
+			t.add("", "", "", "", "", "", "")
 		}
 		copy(t[first], []string{w.Name, workerState(w), fmt.Sprintf("%d/%d", w.Busy, w.Slots)})
 	}

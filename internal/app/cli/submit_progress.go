@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 const (
@@ -49,6 +50,9 @@ func (r *submitReport) showProgress(ctx context.Context, flow *client.Flow) (sto
 		every(terminalProgressInterval, func() { r.locked(r.redrawProgress) })
 	default:
 		every(submitLogInterval, func() { r.locked(func() { r.say(r.progress()) }) })
+	}
+	if r.flags.wait && !r.flags.quiet {
+		every(warningCheckInterval, func() { r.readRunning(ctx, flow) })
 	}
 	if r.flags.wait {
 		running.Go(func() {
@@ -91,8 +95,8 @@ func (r *submitReport) warning(ctx context.Context, flow *client.Flow) string {
 			batch = r.batch
 		}
 		// Known jobs may be in earlier batches.
-		if len(r.unfinished) > 0 && (batch == "" || r.summary.Known > 0) {
-			oldest = r.unfinished[slices.Min(slices.Collect(maps.Keys(r.unfinished)))].ID
+		if batch == "" || r.summary.Known > 0 {
+			oldest = r.oldest()
 		}
 	})
 	if batch != "" {
@@ -107,6 +111,13 @@ func (r *submitReport) warning(ctx context.Context, flow *client.Flow) string {
 	return job.Warning
 }
 
+func (r *submitReport) readRunning(ctx context.Context, flow *client.Flow) {
+	var id string
+	r.locked(func() { id = r.oldest() })
+	job, _ := flow.Job(ctx, id) // without a job, nothing is shown
+	r.locked(func() { r.running = runningText(job) })
+}
+
 // waiting says why no job can be stored or collected. The progress repeats that it waits.
 func (r *submitReport) waiting(cause error) {
 	r.locked(func() {
@@ -117,22 +128,31 @@ func (r *submitReport) waiting(cause error) {
 
 // The remaining methods need r.mu.
 
+// oldest returns the id of the first unfinished job, or "".
+func (r *submitReport) oldest() string {
+	if len(r.unfinished) == 0 {
+		return ""
+	}
+	return r.unfinished[slices.Min(slices.Collect(maps.Keys(r.unfinished)))].ID
+}
+
 func (r *submitReport) progress() string {
 	text := "So far " + r.counts()
 	if r.flags.wait {
 		text += unlessZero("; %d unfinished", r.summary.unfinished()) + unlessZero(", of which %d failed an attempt", r.retrying)
 	}
-	if r.bytesTotal > 0 {
-		text += fmt.Sprintf(" (%d%% read)", min(100*r.bytesRead.Load()/r.bytesTotal, 100))
+	if read := r.bytesRead.Load(); read < r.bytesTotal {
+		text += fmt.Sprintf(" (%d%% read)", 100*read/r.bytesTotal)
 	}
-	return text + unlessZero(", waiting for %s", r.waitsFor)
+	return text + unlessZero(", one %s", terminal.Line(r.running)) + unlessZero(", waiting for %s", r.waitsFor)
 }
 
 func (r *submitReport) redrawProgress() {
 	// Without a job there is nothing to show, and a person may be typing one.
 	if r.sent > 0 && (len(r.pending) > 0 || r.flags.wait || !isTerminal(r.cmd.InOrStdin()) || r.bytesTotal > 0) {
 		r.progressShown = true
-		fmt.Fprint(r.cmd.ErrOrStderr(), clearLine+r.progress())
+		const wrapOff, wrapOn = "\x1b[?7l", "\x1b[?7h" // a line that wraps could not be cleared
+		fmt.Fprint(r.cmd.ErrOrStderr(), wrapOff+clearLine+r.progress()+wrapOn)
 	}
 }
 

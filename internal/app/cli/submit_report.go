@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -111,6 +112,10 @@ type submitReport struct {
 	outputErr error
 	// waitsFor says why no job is stored at the moment.
 	waitsFor string
+	// running describes the oldest unfinished job while it runs.
+	running string
+	// delayShown is set once a delayed job has been named.
+	delayShown bool
 	// progressShown is set while the terminal's last line is the progress, and finished at the end.
 	progressShown, finished bool
 }
@@ -281,7 +286,17 @@ func (r *submitReport) retries(row int, reason string) {
 		r.retrying++
 		r.retryMessages++
 		if r.retryMessages <= maxRowMessages {
-			r.say(fmt.Sprintf("%s: job %s failed, and is tried again%s", job.place(), job.ID, unlessZero(": %s", reason)))
+			r.say(fmt.Sprintf("%s: job %s failed, and is tried again%s", job.place(), job.ID, unlessZero(": %s", jobtext.Failure(reason))))
+		}
+	})
+}
+
+// delayed names the first row whose handler put it off, as for a task that no worker has.
+func (r *submitReport) delayed(row int, reason string) {
+	r.locked(func() {
+		if job := r.unfinished[row]; !r.delayShown {
+			r.delayShown = true
+			r.say(fmt.Sprintf("%s: job %s is delayed: %s", job.place(), job.ID, jobtext.Failure(reason)))
 		}
 	})
 }
@@ -292,6 +307,7 @@ func (r *submitReport) ended(o outcome) {
 	defer r.mu.Unlock()
 	job := r.unfinished[o.row]
 	job.State, job.Reason, r.waitsFor = cmp.Or(o.state, job.State), o.reason, ""
+	r.running = ""
 	refusal, _ := errors.AsType[*client.Error](o.err)
 	switch {
 	case refusal != nil && refusal.Problem == "results-off":
@@ -320,7 +336,7 @@ func (r *submitReport) ended(o outcome) {
 		}
 	default:
 		r.summary.Failed++
-		r.sayOf(job, fmt.Sprintf("job %s is %s%s", job.ID, job.State, unlessZero(": %s", job.Reason)))
+		r.sayOf(job, fmt.Sprintf("job %s is %s%s", job.ID, job.State, unlessZero(": %s", jobtext.Failure(job.Reason))))
 		r.adviseReplace(job)
 	}
 	if job.retried {

@@ -118,7 +118,7 @@ func TestSubmit(t *testing.T) {
 	})
 	step("a failed job sets the exit code", func() {
 		s.stdin = strings.NewReader("bad luck\ngood\n")
-		s.prints("submit jobs --lines --wait", exitDeadLetters, `standard input, line 1: job \S+ is dead-lettered: .*bad luck\ngood\n`, `1 succeeded; 1 failed`)
+		s.prints("submit jobs --lines --wait", exitDeadLetters, `standard input, line 1: job \S+ is dead-lettered: bad luck; the command exited with code 65\ngood\n`, `1 succeeded; 1 failed`)
 	})
 	step("a known job that will not run is pointed out", func() {
 		rows := s.file("ended", "bad row\n")

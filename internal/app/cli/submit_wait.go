@@ -223,6 +223,9 @@ func (c *collector) collect(ctx context.Context, jobs []awaitedJob, stored []cli
 			c.end(job, job.replaced())
 			continue
 		} else if found != nil {
+			if found.DelayReason != "" {
+				c.report.delayed(job.row, found.DelayReason)
+			}
 			if found.Attempts > 0 {
 				c.report.retries(job.row, found.LastFailure.Reason)
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/backoff"
 )
@@ -26,12 +27,10 @@ type warningLimiter struct {
 	next time.Time
 }
 
-func (l *warningLimiter) due(now time.Time) bool { return !now.Before(l.next) }
-
 // admit reports whether to print a warning. Its text changes with each failure, so an unchanged one
 // has nothing new to say.
 func (l *warningLimiter) admit(warning string, now time.Time) bool {
-	if warning == "" || warning == l.last || !l.due(now) {
+	if warning == "" || warning == l.last || now.Before(l.next) {
 		return false
 	}
 	l.last, l.next = warning, now.Add(warningRepeatInterval)
@@ -42,9 +41,6 @@ func (l *warningLimiter) admit(warning string, now time.Time) bool {
 func watchWarning(ctx context.Context, poll func() string, show func(warning string)) {
 	var limiter warningLimiter
 	for backoff.Sleep(ctx, warningCheckInterval) {
-		if !limiter.due(time.Now()) {
-			continue
-		}
 		if warning := poll(); limiter.admit(warning, time.Now()) {
 			show(warning)
 		}
@@ -52,18 +48,23 @@ func watchWarning(ctx context.Context, poll func() string, show func(warning str
 }
 
 func printWarning(cmd *cobra.Command, warning string) {
-	fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", terminal.Line(warning))
+	fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", terminal.Line(jobtext.Warning(warning)))
 }
 
-// waitForJob is flow.Wait, and warns on standard error if the job keeps failing.
+// waitForJob is flow.Wait, and says on standard error what the job does and whether it keeps failing.
 func waitForJob(cmd *cobra.Command, flow *client.Flow, id string) (client.Job, error) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
 	watching.Go(func() {
+		var shown string
 		watchWarning(ctx, func() string {
 			job, _ := flow.Job(ctx, id) // Wait reports the errors
+			if state := job.Phase + job.BlockedBy + progressText(job.Progress); job.Phase != "" && state != shown {
+				shown = state
+				fmt.Fprintln(cmd.ErrOrStderr(), "The job is", terminal.Line(runningText(job)+unlessZero("waiting for %s", waitsFor(ctx, flow, job))))
+			}
 			return job.Warning
 		}, func(warning string) { printWarning(cmd, warning) })
 	})

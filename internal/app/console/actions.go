@@ -153,7 +153,7 @@ func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
 	defer stop(nil)
 	var receipt client.Receipt
 	_, err = flow.Submit(ctx, slices.Values([]client.Submission{job}), client.SubmitOptions{
-		OnReceipt: func(r client.Receipt) { receipt = r }, OnWait: stop,
+		Type: strings.TrimSpace(query.Get("task")), OnReceipt: func(r client.Receipt) { receipt = r }, OnWait: stop,
 	})
 	switch {
 	case err != nil:

@@ -56,7 +56,7 @@ func cancelQuestion(flow string, filter jobFilter, sequences []int64) question {
 		q.Subject += `"` + terminal.Line(filter.Key) + `"`
 	}
 	if filter.Type != "" {
-		q.Subject += "\nType: \"" + terminal.Line(filter.Type) + `"`
+		q.Subject += "\nTask: \"" + terminal.Line(filter.Type) + `"`
 	}
 	if filter.IDPrefix != "" {
 		q.Subject += "\nId starts with: \"" + terminal.Line(filter.IDPrefix) + `"`

@@ -6,7 +6,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +31,8 @@ type draft struct {
 	Sequence int64
 	// Expired is set if the job's expiry had passed, and was removed.
 	Expired bool
+	// Again is set if the job had succeeded, so that the form makes a new one.
+	Again bool
 }
 
 // editView has no data of the job, so that a refresh neither reads the payload nor removes the form.
@@ -54,6 +58,9 @@ func (s *Server) editFormView(r *http.Request) (string, any) {
 			return draft{}, err
 		}
 		event, err := flow.Event(ctx, job)
+		if err == nil && job.State == "confirmed" {
+			return draftToRunAgain(event)
+		}
 		return draftOf(job, event, s.clock.Now()), err
 	}), name}
 }
@@ -69,6 +76,20 @@ func draftOf(job client.Job, event client.Event, now time.Time) draft {
 	}
 	d.ID = cmp.Or(d.ID, newJobID())
 	return d
+}
+
+// draftToRunAgain makes a new job of a success, without what ties that to its batch, time or trace.
+func draftToRunAgain(event client.Event) (draft, error) {
+	if event.Source == "celery" {
+		return draft{}, &client.Error{
+			Kind: client.ErrConflict, Message: "A Celery message cannot run again, because it would repeat its chain. Call the task from your app.",
+		}
+	}
+	maps.DeleteFunc(event.Attributes, func(name, _ string) bool {
+		return strings.HasPrefix(name, "workpulling") || slices.Contains([]string{"time", "traceparent", "tracestate"}, name)
+	})
+	job := client.Submission{ID: newJobID(), ContentType: event.ContentType, Payload: event.Payload, Key: event.Key, Priority: event.Priority}
+	return draft{Event: client.Event{Submission: job, Attributes: event.Attributes}, Again: true}, nil
 }
 
 // JSON returns the draft as the form carries it.
@@ -109,6 +130,7 @@ type edits struct {
 	Draft    string `json:"draft"`
 	Payload  string `json:"payload"`
 	Type     string `json:"type"`
+	Task     string `json:"task"`
 	Key      string `json:"key"`
 	Priority string `json:"priority"`
 }
@@ -123,6 +145,9 @@ func (d draft) apply(e edits) client.Event {
 		d.Payload = []byte(e.Payload)
 	}
 	d.ContentType, d.Key, d.Priority = unlessEdited(d.ContentType, e.Type), unlessEdited(d.Key, e.Key), e.Priority
+	if task := unlessEdited(d.Attributes["type"], e.Task); task != "" && d.Attributes != nil {
+		d.Attributes["type"] = task
+	}
 	return d.Event
 }
 
@@ -140,19 +165,28 @@ func resubmit(ctx context.Context, r *http.Request, flow *client.Flow) (outcome,
 	if err := cmp.Or(json.NewDecoder(r.Body).Decode(&e), json.Unmarshal([]byte(e.Draft), &d)); err != nil {
 		return outcome{}, invalid("reading the form: %v", err)
 	}
-	if err := d.checkReplaceable(ctx, flow); err != nil {
-		return outcome{}, err
+	if !d.Again {
+		if err := d.checkReplaceable(ctx, flow); err != nil {
+			return outcome{}, err
+		}
 	}
-	receipt, err := flow.Resubmit(ctx, d.apply(e))
+	receipt, err := d.submit(ctx, flow, d.apply(e))
 	done := outcome{Message: "Replaced the job.", Location: link(r.PathValue("flow"), "job", "id", receipt.ID)}
 	switch {
-	case d.Source == "":
+	case d.Source == "" && !d.ReplaceByID:
 		done.Message = "Stored the job under a new id. The earlier job is unchanged."
 	case errors.Is(err, client.ErrConflict), err == nil && !receipt.New:
 		// The producer does not say whether the job has started or succeeded since the check.
 		done.Message, err = "Nothing was changed, so the job stays as it is.", cmp.Or(d.checkReplaceable(ctx, flow), err)
 	}
 	return done, err
+}
+
+func (d draft) submit(ctx context.Context, flow *client.Flow, event client.Event) (client.Receipt, error) {
+	if d.ReplaceByID {
+		return flow.Replace(ctx, d.JobID, d.Sequence, event)
+	}
+	return flow.Resubmit(ctx, event)
 }
 
 // checkReplaceable returns an error that says what has become of the job, unless it can be replaced.

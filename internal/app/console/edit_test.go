@@ -45,3 +45,29 @@ func TestDraftKeepsTheTimesThatLieAhead(t *testing.T) {
 		}
 	}
 }
+
+func TestRunningAgainMakesAnUnrelatedJob(t *testing.T) {
+	event := client.Event{
+		Submission: client.Submission{ID: "1", Key: "k", NotBefore: epoch, Expires: epoch}, Source: "shop", ReplaceByID: true,
+		Attributes: map[string]string{"type": "mail", "time": "t", "workpullingfile": "f"},
+	}
+	got, err := draftToRunAgain(event)
+	want := client.Event{Submission: client.Submission{ID: got.ID, Key: "k"}, Attributes: map[string]string{"type": "mail"}}
+	if diff := cmp.Diff(want, got.Event); diff != "" || err != nil || got.ID == event.ID {
+		t.Errorf("id %s, %v: %s", got.ID, err, diff)
+	}
+	event.Source = "celery"
+	if _, err := draftToRunAgain(event); err == nil {
+		t.Error("a Celery message runs again")
+	}
+}
+
+func TestFormWarnsIfTheProducerCannotReplaceByID(t *testing.T) {
+	for _, supported := range []bool{false, true} {
+		var form editForm
+		form.Value.ReplaceByID = supported
+		if warns := strings.Contains(htmlOf(t, "edit-form", form), "stays until"); warns == supported {
+			t.Errorf("supported %t, warns %t", supported, warns)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"regexp"
 	"time"
 
 	"golang.org/x/text/language"
@@ -46,4 +47,15 @@ func formatSeconds(seconds float64) string {
 		return "decades"
 	}
 	return duration.HumanDuration(time.Duration(seconds * float64(time.Second)))
+}
+
+// longHex matches a UUID or a hash, and accountScope what precedes an Idempotency-Key.
+var (
+	longHex      = regexp.MustCompile(`([0-9a-f]{8})(?:-?[0-9a-f]{4}){6,}`)
+	accountScope = regexp.MustCompile(`^\|[^|]*\|`)
+)
+
+// shortID leaves out the parts of an id that no person chose.
+func shortID(id string) string {
+	return longHex.ReplaceAllString(accountScope.ReplaceAllString(id, ""), "$1…")
 }

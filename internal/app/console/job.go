@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
@@ -57,7 +58,7 @@ func timelineOf(job client.Job) []timelineEntry {
 		total = max(total, attempt.StartedAt.Sub(start).Seconds()+attempt.DurationSeconds)
 	}
 	entries := make([]timelineEntry, len(job.History))
-	for i, attempt := range job.History {
+	for i, attempt := range jobtext.Attempts(job) {
 		width := max(100*attempt.DurationSeconds/total, minWidth)
 		entries[i] = timelineEntry{attempt, min(max(100*attempt.StartedAt.Sub(start).Seconds()/total, 0), 100-width), width}
 	}

@@ -23,7 +23,7 @@ const (
 var (
 	unfinishedStates = []string{"stored", "running", "runnable", "blocked", "scheduled"}
 	// jobStates are the filters of the list of jobs.
-	jobStates = slices.Concat(unfinishedStates, []string{"confirmed", "cancelled", "dead-lettered"})
+	jobStates = slices.Concat(unfinishedStates, []string{jobjson.StateRetrying, "confirmed", "cancelled", "dead-lettered"})
 )
 
 type jobsPage struct {

@@ -12,3 +12,15 @@ func TestSucceededMeansConfirmed(t *testing.T) {
 		t.Errorf("got the state %q, want confirmed", got)
 	}
 }
+
+func TestShortIDKeepsWhatAPersonChose(t *testing.T) {
+	for id, want := range map[string]string{
+		"shop|order-20260101000017":                           "shop|order-20260101000017",
+		"|ana|0123456789abcdef0123456789abcdef":               "01234567…",
+		"celery|01234567-89ab-cdef-0123-456789abcdef/retry-1": "celery|01234567…/retry-1",
+	} {
+		if got := shortID(id); got != want {
+			t.Errorf("%s: got %s, want %s", id, got, want)
+		}
+	}
+}

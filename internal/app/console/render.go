@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
@@ -25,7 +26,9 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	// Controls are spelled out as in the CLI, so that none can reorder or hide the text around it.
 	"text": terminal.Line, "lines": terminal.Text, "number": formatNumber, "rate": formatRate, "bytes": formatBytes,
 	"seconds": formatSeconds, "plural": plural, "link": link, "problem": problemOf, "slots": slotsOf, "prose": proseOf,
-	"readable": jobjson.Readable, "state": jobjson.Word,
+	"readable": jobjson.Readable, "state": jobjson.Word, "shortID": shortID,
+	"failure": jobtext.Failure, "group": jobtext.Group, "warning": jobtext.Warning, "waitsFor": jobtext.WaitsFor,
+	"logGap": jobtext.LogGap, "missingLogs": jobtext.MissingLogs, "toEmpty": jobtext.SecondsToEmpty, "spans": spansOf,
 	"depth": func(n *int64) string { return formatNumber(*n) },
 	// checksum gives an element an id, by which it keeps the focus when its list changes.
 	"checksum": func(s string) uint32 { return crc32.ChecksumIEEE([]byte(s)) },

@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -22,7 +23,7 @@ func pagesWith(text string) map[string]any {
 	status := client.Status{
 		Name: "a", Diagnosis: client.Diagnosis{Cause: strings.ReplaceAll(text, "`", "")}, Counts: &client.Counts{}, Pools: []client.Pool{{Name: "a", Scaling: text, Problem: text}},
 		Live: &client.Live{
-			Workers:   []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text}}}},
+			Workers:   []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text, Type: text}}}},
 			Tasks:     &client.Tasks{Advice: text, Items: []client.Task{{Type: text, Failing: true}}},
 			Schedules: []client.Schedule{{Name: text, Type: text, When: text, LastJob: text, LastState: "confirmed", Problem: text}},
 			Sources:   []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200), SetAside: 2, SetAsideMessage: text}},
@@ -30,8 +31,8 @@ func pagesWith(text string) map[string]any {
 	}
 	page := flowPage{Flow: "a", Status: answer[flowStatus]{Value: flowStatus{Status: status}}}
 	job := client.Job{
-		ID: text, Type: text, State: "stored", Phase: "running", Key: text, Batch: text, Worker: text, Reason: text, Progress: client.Progress{Message: text},
-		History: []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}},
+		ID: text, Type: text, State: "stored", Phase: "running", Key: text + "2", Batch: text, Worker: text, Reason: text, Progress: client.Progress{Message: text},
+		History: []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}, {Log: &jobjson.Log{Text: text, NotKept: text}}},
 	}
 	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1, Failing: true}}}}
 	overview.addWorkers(status.Live.Workers)

@@ -6,11 +6,15 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/runtime/delivery"
 )
 
 // jobFailed shows a failed attempt, whatever the log level is.
 func (s *Screen) jobFailed(flow string, f delivery.Failure, suppressed int) {
+	if s.Live { // any other output is a log, which must not quote payloads
+		f.Reason = jobtext.Failure(f.FullReason)
+	}
 	text := fmt.Sprintf("%s: job %s failed on %s, attempt %d: %s", flow, f.Ref.MessageID, cmp.Or(f.Worker, "the producer"), f.Attempt, f.Reason)
 	if f.Type != "" {
 		text += " (task " + f.Type + ")"

@@ -211,11 +211,11 @@ func line(s Status) string {
 }
 
 func counts(s Status) string {
-	text := fmt.Sprintf("%d stored", s.Stored)
+	text := fmt.Sprintf("%d waiting", s.Stored)
 	if deferred := nonZero("%d scheduled", s.Scheduled) + nonZero("%d blocked", s.Blocked); deferred != "" {
 		text += " (" + strings.TrimPrefix(deferred, ", ") + ")"
 	}
-	text += fmt.Sprintf(", %d in flight, %d succeeded%s, %d dead letters, %.0f jobs/s, %d of %d workers ready",
+	text += fmt.Sprintf(", %d running, %d succeeded%s, %d dead letters, %.0f jobs/s, %d of %d workers ready",
 		s.InFlight, s.Confirmed, nonZero("%d cancelled", s.Cancelled), s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
 	text += nonZero("%d keys wait behind a dead letter", s.BlockedKeys) + nonZero("%d callbacks pending", s.PendingCallbacks)
 	if s.Lost > 0 {

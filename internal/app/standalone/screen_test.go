@@ -43,7 +43,7 @@ func TestScreenOfATerminal(t *testing.T) {
 	screen.show([]Status{{Flow: "f", Counted: true}, {Flow: "g", Counted: true}})
 	out.Reset()
 	screen.say("hello")
-	if got := out.String(); got != "\x1b[2A\r\x1b[Jhello\nf: , 0 st…\ng: , 0 st…\n" {
+	if got := out.String(); got != "\x1b[2A\r\x1b[Jhello\nf: , 0 wa…\ng: , 0 wa…\n" {
 		t.Errorf("%q", got)
 	}
 }

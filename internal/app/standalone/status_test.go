@@ -22,13 +22,13 @@ func TestARunEndsOnlyWhenNoJobCanRunWithoutAPerson(t *testing.T) {
 		done      bool
 		line      string
 	}{
-		"empty": {done: true, line: "0 stored, 0 in flight, 0 succeeded, 0 dead letters, 0 jobs/s"},
+		"empty": {done: true, line: "0 waiting, 0 running, 0 succeeded, 0 dead letters, 0 jobs/s"},
 		"scheduled": {
-			stats: delivery.Stats{DelayedJobs: 2, Jobs: delivery.JobCounts{Scheduled: 2}}, line: "2 stored (2 scheduled), 0 in flight",
+			stats: delivery.Stats{DelayedJobs: 2, Jobs: delivery.JobCounts{Scheduled: 2}}, line: "2 waiting (2 scheduled), 0 running",
 		},
 		"limited": {
 			stats: delivery.Stats{BacklogJobs: 3, DelayedJobs: 1, Jobs: delivery.JobCounts{Scheduled: 1, Blocked: 3}},
-			line:  "4 stored (1 scheduled, 3 blocked), 0 in flight",
+			line:  "4 waiting (1 scheduled, 3 blocked), 0 running",
 		},
 		"all behind a dead letter": {
 			stats: delivery.Stats{BacklogJobs: 3, Jobs: delivery.JobCounts{Blocked: 3}, BlockedKeys: 1}, done: true,

@@ -17,7 +17,7 @@ type Batch struct {
 	Counts BatchCounts `json:"counts"`
 	// JobsPerSecond is how fast jobs have ended lately, and SecondsLeft how long the stored ones take at
 	// that rate. Both are 0 until a job has ended, and when none is stored. SecondsLeft is also 0 while
-	// the batch is Blocked, its jobs keep failing, or one of them is due only after that time.
+	// the batch is Blocked, its jobs keep failing, or one of them is due or likely to end only after that time.
 	JobsPerSecond float64   `json:"jobsPerSecond,omitempty"`
 	SecondsLeft   float64   `json:"secondsLeft,omitempty"`
 	CreatedAt     time.Time `json:"createdAt"`

@@ -44,6 +44,8 @@ type RunningJob struct {
 	// Seconds is how long the job has run.
 	Seconds  float64  `json:"seconds"`
 	Progress Progress `json:"progress,omitzero"`
+	// Type is as in Job. It is also empty if the job started before the producer did.
+	Type string `json:"type,omitempty"`
 }
 
 // Source is a job source, as it last reported to the producer.
@@ -64,4 +66,14 @@ type Source struct {
 	MaxJobs int64  `json:"maxJobs,omitempty"`
 	// SkippedRepeats counts the messages that did not run because they repeated an earlier one.
 	SkippedRepeats uint64 `json:"skippedRepeats,omitempty"`
+}
+
+// Outlasts reports whether a running job contradicts an estimate of the seconds left. Without progress,
+// a job is expected to need as long again as it has run.
+func Outlasts(job RunningJob, estimate float64) bool {
+	left := job.Seconds
+	if percent := job.Progress.Percent; percent > 0 {
+		left *= (100 - percent) / percent
+	}
+	return left > max(estimate, 1)
 }

@@ -24,4 +24,6 @@ type Task struct {
 	// DurationSeconds and WaitSeconds are medians of the latest attempts.
 	DurationSeconds float64 `json:"durationSeconds"`
 	WaitSeconds     float64 `json:"waitSeconds"`
+	// Running counts the task's jobs among those that the workers list.
+	Running int `json:"running,omitempty"`
 }

@@ -56,7 +56,8 @@ func (s Service) batchView(ctx context.Context, b *batches.Batch) jobjson.Batch 
 		return view
 	}
 	seconds := math.Ceil(float64(b.Counts.Stored) / view.JobsPerSecond)
-	if stats.Jobs.Scheduled == 0 || !s.hasMemberDueAfter(ctx, b, seconds) {
+	dueLater := stats.Jobs.Scheduled > 0 && s.hasMemberDueAfter(ctx, b, seconds)
+	if !dueLater && !s.hasMemberRunningAfter(ctx, b, seconds) {
 		view.SecondsLeft = seconds
 	}
 	return view
@@ -85,6 +86,24 @@ func (s Service) hasMemberDueAfter(ctx context.Context, b *batches.Batch, second
 	_, found := s.findMember(ctx, b, delivery.JobScheduled, func(job endpoint.JobSummary) bool {
 		return job.Schedule.NotBefore.Sub(now).Seconds() > seconds
 	})
+	return found
+}
+
+// hasMemberRunningAfter reports whether a running job is likely to need more than that many seconds.
+func (s Service) hasMemberRunningAfter(ctx context.Context, b *batches.Batch, seconds float64) bool {
+	workers, _ := s.Producer.Activity(ctx, phaseSample) // an error leaves the estimate as it is
+	slow := map[int64]bool{}
+	for _, w := range workers {
+		for _, job := range w.Jobs {
+			if jobjson.Outlasts(jobjson.RunningJob{Seconds: job.Running.Seconds(), Progress: jobjson.Progress{Percent: job.Progress.Percent}}, seconds) {
+				slow[job.Ref.StoreSeq] = true
+			}
+		}
+	}
+	if len(slow) == 0 {
+		return false
+	}
+	_, found := s.findMember(ctx, b, delivery.JobRunning, func(job endpoint.JobSummary) bool { return slow[job.StoreSeq] })
 	return found
 }
 

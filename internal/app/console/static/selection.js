@@ -10,7 +10,7 @@ function boxes() {
 export function selectedRows() {
   return boxes()
     .filter((box) => box.checked)
-    .map((box) => ({ sequence: Number(box.value), id: box.closest("tr").querySelector("a.row").textContent }));
+    .map((box) => ({ sequence: Number(box.value), id: box.closest("tr").querySelector("a.row").title }));
 }
 
 /** @param {boolean} checked */

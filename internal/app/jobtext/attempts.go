@@ -1,0 +1,71 @@
+package jobtext
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/kube/access"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// Attempts returns a job's history as it is displayed.
+func Attempts(job client.Job) []client.Attempt {
+	attempts := slices.Clone(job.History)
+	for i := range attempts {
+		a := &attempts[i]
+		a.Reason = Failure(a.Reason)
+		if i == len(attempts)-1 && endedByCancellation(job, *a) {
+			a.Outcome = queue.StatusCancelled
+			a.Reason = ""
+		}
+		if a.Output != nil && a.Log != nil && repeats(a.Output.Text, a.Log.Text) {
+			a.Output = nil
+		}
+	}
+	return attempts
+}
+
+// endedByCancellation recognises the answer of a handler that was told to stop. It is stored as a
+// failure, but uses no attempt and ends the job.
+func endedByCancellation(job client.Job, last client.Attempt) bool {
+	uncounted := last.Outcome == "nacked" && last.Number > job.Attempts
+	end := last.StartedAt.Add(time.Duration(last.DurationSeconds * float64(time.Second)))
+	return job.State == queue.StatusCancelled && uncounted && job.EndedAt.Sub(end).Abs() < time.Second
+}
+
+// repeats reports whether an answer, such as a traceback, is also in the log. An SDK marks with dots
+// where it has shortened one.
+func repeats(answer, log string) bool {
+	return !slices.ContainsFunc(strings.Split(answer, "\n"), func(line string) bool { return !strings.Contains(log, strings.Trim(line, " .…")) })
+}
+
+// LogGap says what a stored log lacks, or returns "".
+func LogGap(log *jobjson.Log) string {
+	switch {
+	case log.NotKept != "":
+		return "not kept: " + log.NotKept
+	case log.Cut:
+		return fmt.Sprintf("cut to the end of its %d bytes", log.Size)
+	}
+	return ""
+}
+
+// MissingLogs says why a job that has run has no stored log, or returns "".
+func MissingLogs(job client.Job) string {
+	hasRun := len(job.History) > 0 || job.Attempts > 0 || job.State == queue.StatusConfirmed
+	switch {
+	case !hasRun, slices.ContainsFunc(job.History, func(a client.Attempt) bool { return a.Log != nil }):
+		return ""
+	case !job.Kept.Logs:
+		return "off; set the flow's spec.history.logs to Enabled"
+	case job.Kept.Withheld:
+		return "hidden; they need the right read-payload, which the role " + access.Admin.Name() + " has"
+	case job.StoredAt.IsZero():
+		return "expired; the flow keeps them for spec.deduplicationWindowSeconds"
+	}
+	return "none; the job logged nothing, or its lines were not kept"
+}

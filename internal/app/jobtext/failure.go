@@ -1,0 +1,39 @@
+// Package jobtext words what the command line and the console say about a job. Its functions are
+// pure, and their callers escape the text.
+package jobtext
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// sdkStatus precedes every exception and rejection of an SDK, so it tells a reader nothing.
+const sdkStatus = `the handler answered (?:500|422); response: `
+
+var (
+	leadingStatus = regexp.MustCompile(`^` + sdkStatus)
+	quotedStatus  = regexp.MustCompile(`"` + sdkStatus)
+	// plainStatus does not match a cause that matters more than the response, such as a timeout.
+	plainStatus = regexp.MustCompile(`^the (handler answered|command exited with code) \d+($| \(the task declares)`)
+)
+
+// Failure returns a reason with the handler's own message first.
+func Failure(reason string) string {
+	if message := Group(reason); message != reason {
+		return message
+	}
+	status := protocol.WithoutResponse(reason)
+	if message, found := strings.CutPrefix(reason, status+"; response: "); found && plainStatus.MatchString(status) {
+		return message + "; " + status
+	}
+	return reason
+}
+
+// Group returns the reason of a group of dead letters. It only removes a prefix, so that --group can
+// take the result.
+func Group(reason string) string { return leadingStatus.ReplaceAllString(reason, "") }
+
+// Warning does the same for the reason that a producer's warning quotes.
+func Warning(warning string) string { return quotedStatus.ReplaceAllString(warning, `"`) }

@@ -1,0 +1,95 @@
+package jobtext
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// Waits reports whether a job is unfinished and does not run.
+func Waits(job client.Job) bool { return job.State == queue.StatusStored && job.Phase != "running" }
+
+// WaitsFor completes "the job waits for", or returns "". flow is the zero value if it is not known.
+func WaitsFor(job client.Job, flow client.Status) string {
+	const suspension = "the suspended flow to be resumed"
+	suspended := flow.State == runtimeconfig.StateSuspended
+	switch own := ownCause(job); {
+	case !Waits(job):
+		return ""
+	case suspended && own != "":
+		return suspension + ", and for " + own
+	case suspended:
+		return suspension
+	case own != "" && flow.Live != nil && len(flow.Live.Workers) == 0:
+		return own + ", and for " + workersCause(flow.Live)
+	case own != "":
+		return own
+	}
+	for _, d := range append([]client.Diagnosis{flow.Diagnosis}, flow.OtherProblems...) {
+		switch {
+		case d.Reason == v1alpha1.ReasonJobHeldBack && d.Job == job.ID:
+			return "a spare worker. " + d.String()
+		case d.Reason == v1alpha1.ReasonRevisionPaused && d.Health == client.HealthError:
+			return "the end of a pause. " + d.String()
+		}
+	}
+	if flow.Diagnosis.Health == client.HealthError {
+		return workersCause(flow.Live) + ". " + flow.Diagnosis.String()
+	}
+	return workersCause(flow.Live)
+}
+
+// ownCause returns what would hold the job even if a slot were free.
+func ownCause(job client.Job) string {
+	switch n := len(job.History); {
+	case job.Phase != "scheduled":
+		return job.BlockedBy
+	case n > 0 && job.History[n-1].Outcome == "delayed":
+		return "the end of a delay that its handler asked for"
+	case job.Attempts > 0 || job.LastFailure.Reason != "":
+		return "the end of its back-off after a failure"
+	}
+	return "its start time"
+}
+
+func workersCause(live *client.Live) string {
+	if live == nil {
+		return "a worker with a free slot"
+	}
+	var connected, slots, busy, idle int
+	for _, w := range live.Workers {
+		if w.Connected && !w.Draining {
+			connected++
+			slots += w.Slots
+			busy += w.Busy
+			idle += w.Idle
+		}
+	}
+	switch {
+	case connected == 0:
+		return "a worker: the flow has none that takes jobs"
+	case idle > 0:
+		return "its turn"
+	case busy > 0 && busy == slots:
+		return fmt.Sprintf("a free slot: %d of %d are busy", busy, slots)
+	}
+	return "a free slot: the workers are starting, paused after failures, or busy"
+}
+
+// SecondsToEmpty returns the estimate of rates, or 0 if a running job contradicts it.
+func SecondsToEmpty(rates *client.Rates, live *client.Live) float64 {
+	if rates == nil || live == nil {
+		return 0
+	}
+	for _, w := range live.Workers {
+		if slices.ContainsFunc(w.Jobs, func(job client.RunningJob) bool { return jobjson.Outlasts(job, rates.SecondsToEmpty) }) {
+			return 0
+		}
+	}
+	return rates.SecondsToEmpty
+}
