@@ -86,7 +86,7 @@ func TestListsStartWithTheNewest(t *testing.T) {
 
 	b.press("3")
 	b.lists("#letters", "shop|worse-899", "shop|worse-850", 50)
-	b.click("#groups tbody tr:last-child a.row")
+	b.click("#groups a.row[href$=stock]")
 	b.lists("#letters", "shop|bad-69", "shop|bad-20", 50)
 	b.click("#next")
 	b.lists("#letters", "shop|bad-19", "shop|bad-0", 20)
