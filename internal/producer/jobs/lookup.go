@@ -33,8 +33,8 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 	if job.Status != queue.StatusDeadLettered {
 		job.LastFailure = cmp.Or(job.LastFailure, job.Reason)
 	}
-	if s.Producer != nil {
-		settings := s.Producer.History()
+	if producer, ok := s.Flow.(*endpoint.Producer); ok {
+		settings := producer.History()
 		job.Kept = jobjson.Kept{Logs: settings.Logs, Inputs: settings.Inputs}
 	}
 	if job.confidential() && s.Caller.check(transport.VerbReadPayload) != nil {
