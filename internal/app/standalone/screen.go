@@ -211,12 +211,12 @@ func line(s Status) string {
 }
 
 func counts(s Status) string {
-	text := fmt.Sprintf("%d waiting", s.Stored)
+	text := fmt.Sprintf("%d waiting", s.Stored+s.InFlight-s.Running)
 	if deferred := nonZero("%d scheduled", s.Scheduled) + nonZero("%d blocked", s.Blocked); deferred != "" {
 		text += " (" + strings.TrimPrefix(deferred, ", ") + ")"
 	}
 	text += fmt.Sprintf(", %d running, %d succeeded%s, %d dead letters, %.0f jobs/s, %d of %d workers ready",
-		s.InFlight, s.Confirmed, nonZero("%d cancelled", s.Cancelled), s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
+		s.Running, s.Confirmed, nonZero("%d cancelled", s.Cancelled), s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
 	text += nonZero("%d keys wait behind a dead letter", s.BlockedKeys) + nonZero("%d callbacks pending", s.PendingCallbacks)
 	if s.Lost > 0 {
 		text += fmt.Sprintf(", %d lost from earlier runs", s.Lost)

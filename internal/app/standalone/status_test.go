@@ -26,6 +26,9 @@ func TestARunEndsOnlyWhenNoJobCanRunWithoutAPerson(t *testing.T) {
 		"scheduled": {
 			stats: delivery.Stats{DelayedJobs: 2, Jobs: delivery.JobCounts{Scheduled: 2}}, line: "2 waiting (2 scheduled), 0 running",
 		},
+		"prefetched": {
+			stats: delivery.Stats{InFlight: 40, Jobs: delivery.JobCounts{Runnable: 39, Running: 1}}, line: "39 waiting, 1 running",
+		},
 		"limited": {
 			stats: delivery.Stats{BacklogJobs: 3, DelayedJobs: 1, Jobs: delivery.JobCounts{Scheduled: 1, Blocked: 3}},
 			line:  "4 waiting (1 scheduled, 3 blocked), 0 running",
