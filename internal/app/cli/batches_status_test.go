@@ -91,9 +91,22 @@ func TestOnlyItsOwnDelaysTakeABatchsTimeLeft(t *testing.T) {
 		must(err)
 	}
 	add("other", client.Submission{ID: "other", Payload: []byte("ok"), Delay: time.Hour})
-	add("may", client.Submission{ID: "slow", Payload: []byte("hold")}, client.Submission{ID: "quick", Payload: []byte("ok")})
+	// The other batch takes both slots, because a long job of its own would hide the time too.
+	s.prints("suspend jobs --accept-jobs", 0)
+	add("may", client.Submission{ID: "quick", Payload: []byte("ok")})
+	add("other", client.Submission{ID: "slow", Payload: []byte("hold")}, client.Submission{ID: "slower", Payload: []byte("hold")})
+	add("may", client.Submission{ID: "waiting", Payload: []byte("ok")})
+	s.prints("resume jobs", 0)
 	s.Eventually(func() float64 { return s.batch("may").SecondsLeft }).Should(gomega.BeNumerically(">", 0))
 	add("may", client.Submission{ID: "late", Payload: []byte("ok"), Delay: time.Hour})
 	s.Expect(s.batch("may").SecondsLeft).To(gomega.BeZero())
-	s.prints("batches cancel jobs --yes may", 0)
+	s.prints("jobs cancel jobs --yes --all", 0)
+}
+
+func TestALongJobHidesTheTimeLeft(t *testing.T) {
+	s := startSteeredSpec(t, "results: {}")
+	s.prints("submit jobs --batch-id may --lines "+s.file("rows", "hold\n"+strings.Repeat("ok\n", 20)), 0)
+	s.Eventually(s.batch).WithArguments("may").Should(gomega.And(
+		gomega.HaveField("JobsPerSecond", gomega.BeNumerically(">", 0)), gomega.HaveField("SecondsLeft", gomega.BeZero())))
+	s.prints("jobs cancel jobs --yes --all", 0)
 }

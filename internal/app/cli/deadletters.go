@@ -5,17 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
-	"github.com/workpulling/workpulling/internal/app/overview"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 func deadLettersCommand() *cobra.Command {
@@ -48,8 +43,8 @@ func deadLettersCommand() *cobra.Command {
 	return cmd
 }
 
-// addDeadLetterFilter registers the filters. It returns a function that checks them.
-func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (check func() error) {
+// addDeadLetterFilter registers the filters. It returns a function that checks and completes them.
+func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (check func(*client.Flow) error) {
 	flags := cmd.Flags()
 	flags.StringVar(&filter.Reason, "reason", "", "only dead letters whose reason contains this text")
 	flags.StringVar(&filter.Group, "group", "", "only the group that dead-letters list shows with this `reason`")
@@ -58,7 +53,12 @@ func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (c
 	flags.StringVar(&filter.Type, "type", "", "only jobs "+typeUsage)
 	flags.Var(pastTime{&filter.From}, "since", "only dead letters that failed since this time, or within this duration")
 	flags.Var(pastTime{&filter.To}, "before", "only dead letters that failed before this time, or longer ago than this duration")
-	return func() error { return refuseEmpty(cmd, "reason", "group", "id-prefix", "key", "type") }
+	return func(flow *client.Flow) error {
+		if err := refuseEmpty(cmd, "reason", "group", "id-prefix", "key", "type"); err != nil {
+			return err
+		}
+		return resolveGroup(cmd.Context(), filter, flow.DeadLetters)
+	}
 }
 
 func listDeadLettersCommand(target *targetFlags) *cobra.Command {
@@ -70,14 +70,14 @@ func listDeadLettersCommand(target *targetFlags) *cobra.Command {
 		Example: `  workpulling dead-letters list orders
 
   # The jobs of one group
-  workpulling dead-letters list orders --group 'the handler answered 500; response: no customer *' --jobs`,
+  workpulling dead-letters list orders --group 'LookupError: no customer *' --jobs`,
 	}
 	checkFilter := addDeadLetterFilter(cmd, &filter)
 	each := cmd.Flags().Bool("jobs", false, "list each job instead of the groups; --limit and --after imply it")
 	pages.add(cmd)
 	out.add(cmd)
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, _ []string) error {
-		if err := checkFilter(); err != nil {
+		if err := checkFilter(flow); err != nil {
 			return err
 		}
 		if *each || cmd.Flags().Changed("limit") || cmd.Flags().Changed("after") {
@@ -102,66 +102,6 @@ func listDeadLetters(letters []client.DeadLetter) table {
 		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), jobtext.Failure(letter.Reason), letter.Type)
 	}
 	return t.compact()
-}
-
-func listGroups(groups []client.DeadLetterBreakdown) table {
-	t := table{{"COUNT", "REASON", "LATEST", "FAILED", "ITS RESPONSE", "TYPES"}}
-	for _, g := range groups {
-		var response string
-		if reason := g.Latest.Reason; reason != g.Reason { // shows what the wildcards stand for
-			response = strings.TrimPrefix(reason, protocol.WithoutResponse(reason)+"; response: ")
-		}
-		t.add(fmt.Sprint(g.Count), jobtext.Group(g.Reason), g.Latest.ID, age(g.Latest.Since)+" ago", response, typeCounts(g.Types))
-	}
-	return t.compact()
-}
-
-func typeCounts(counts map[string]int) string {
-	const maxTypes = 5
-	var parts []string
-	for _, name := range overview.CommonTypes(counts, maxTypes) {
-		parts = append(parts, fmt.Sprintf("%d %s", counts[name], name))
-	}
-	return strings.Join(parts, ", ") + unlessZero(", and %d more in -o json", len(counts)-len(parts))
-}
-
-// mergeGroup adds a group to another with the same reason.
-func mergeGroup(into *client.DeadLetterBreakdown, g client.DeadLetterBreakdown) {
-	if into.Types == nil && g.Types != nil {
-		into.Types = map[string]int{jobjson.DefaultType: into.Count}
-	} else if into.Types != nil && g.Types == nil {
-		into.Types[jobjson.DefaultType] += g.Count
-	}
-	for name, count := range g.Types {
-		into.Types[name] += count
-	}
-	into.Count += g.Count
-	if g.Latest.Since.After(into.Latest.Since) {
-		into.Latest = g.Latest
-	}
-}
-
-// findGroups returns the groups of the dead letters that any of the filters matches.
-func findGroups(ctx context.Context, flow *client.Flow, filters []client.DeadLetterFilter) ([]client.DeadLetterBreakdown, error) {
-	all := []client.DeadLetterBreakdown{}
-	for i, filter := range filters {
-		groups, err := flow.DeadLetterBreakdowns(ctx, filter)
-		if err != nil {
-			return nil, err
-		} else if i == 0 {
-			all = append(all, groups...)
-			continue
-		}
-		for _, g := range groups {
-			at := slices.IndexFunc(all, func(known client.DeadLetterBreakdown) bool { return known.Reason == g.Reason })
-			if at < 0 {
-				all = append(all, g)
-			} else {
-				mergeGroup(&all[at], g)
-			}
-		}
-	}
-	return all, nil
 }
 
 // decision is the command redrive or drop.
@@ -193,7 +133,7 @@ func (d *decision) bind(cmd *cobra.Command, target *targetFlags) {
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
 		ids := distinct(args[1:])
-		if err := cmp.Or(checkFilter(), d.flags.checkSelection(ids, d.filter != client.DeadLetterFilter{}, "filters such as --reason")); err != nil {
+		if err := cmp.Or(checkFilter(flow), d.flags.checkSelection(ids, d.filter != client.DeadLetterFilter{}, "filters such as --reason")); err != nil {
 			return err
 		}
 		var filters []client.DeadLetterFilter

@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/timetext"
 )
 
 // maxPayloadBytes is above the limit of any flow, which gives the more helpful refusal.
@@ -142,7 +143,7 @@ func newJobID() string { return "console-" + strings.ToLower(rand.Text()[:10]) }
 func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
 	query := r.URL.Query()
 	job := client.Submission{ID: query.Get("id"), ContentType: query.Get("type"), Key: query.Get("key"), Priority: query.Get("priority")}
-	if job.Delay, err = time.ParseDuration(cmp.Or(query.Get("delay"), "0")); err != nil || job.Delay < 0 {
+	if job.Delay, err = timetext.Duration(cmp.Or(query.Get("delay"), "0")); err != nil || job.Delay < 0 {
 		return outcome{}, invalid("the delay %q is not a duration such as 90s or 2h", query.Get("delay"))
 	}
 	if job.Payload, err = io.ReadAll(r.Body); err != nil {

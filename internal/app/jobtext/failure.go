@@ -9,12 +9,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// sdkStatus precedes every exception and rejection of an SDK, so it tells a reader nothing.
-const sdkStatus = `the handler answered (?:500|422); response: `
+// HiddenPrefixes precede every exception and rejection of an SDK, so they tell a reader nothing.
+var HiddenPrefixes = []string{"the handler answered 500; response: ", "the handler answered 422; response: "}
 
 var (
-	leadingStatus = regexp.MustCompile(`^` + sdkStatus)
-	quotedStatus  = regexp.MustCompile(`"` + sdkStatus)
+	leadingStatus = regexp.MustCompile(`^(` + strings.Join(HiddenPrefixes, "|") + `)`)
+	quotedStatus  = regexp.MustCompile(`"(` + strings.Join(HiddenPrefixes, "|") + `)`)
 	// plainStatus does not match a cause that matters more than the response, such as a timeout.
 	plainStatus = regexp.MustCompile(`^the (handler answered|command exited with code) \d+($| \(the task declares)`)
 )
