@@ -48,6 +48,16 @@ func TestLogKeepsItsEnd(t *testing.T) {
 	}
 }
 
+func TestLogKeepsOnlyTheLastStateOfAProgressMeter(t *testing.T) {
+	var log history.Log
+	var offset int64
+	for _, text := range slices.Concat([]string{"start\r", "\n"}, slices.Repeat([]string{"\r1%\r", "2%"}, 2000), []string{"\r100%\nend\r\r\n"}) {
+		n, _ := log.WriteAt([]byte(text), offset)
+		offset += int64(n)
+	}
+	equal(t, log.Part(), part("start\r\n100%\nend\r\r\n"))
+}
+
 func TestInputIsWholeOrAbsent(t *testing.T) {
 	for _, headers := range []map[string]string{{}, {"a": " b:c", "empty": ""}} {
 		payload := bytes.Repeat([]byte("\n"), history.MaxInputBytes-len(history.InputOf(headers, nil).Data))

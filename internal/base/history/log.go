@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"regexp"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -10,12 +11,16 @@ import (
 // maxOffset keeps a log's size from overflowing, also as a number in JSON.
 const maxOffset = 1 << 52
 
+// redrawn matches what a progress meter has replaced after a carriage return, and the character that follows.
+var redrawn = regexp.MustCompile(`[^\n]*\r([^\r\n])`)
+
 // Log keeps the last MaxLogBytes of a running attempt's log. It is safe for concurrent use, and
 // its writes never fail. A nil Log discards them.
 type Log struct {
 	mu   sync.Mutex
 	tail []byte
-	size int64
+	// size counts all bytes, as offsets do, and replaced those of them that were redrawn.
+	size, replaced int64
 }
 
 // Write appends text.
@@ -45,8 +50,12 @@ func (l *Log) WriteAt(text []byte, offset int64) (int, error) {
 
 func (l *Log) add(text []byte) {
 	l.size += int64(len(text))
-	text = last(text, MaxLogBytes)
-	l.tail = append(last(l.tail, MaxLogBytes-len(text)), text...)
+	l.tail = append(l.tail, last(text, MaxLogBytes)...)
+	if before := len(l.tail); bytes.IndexByte(l.tail, '\r') >= 0 {
+		l.tail = redrawn.ReplaceAll(l.tail, []byte("$1"))
+		l.replaced += int64(before - len(l.tail))
+	}
+	l.tail = last(l.tail, MaxLogBytes)
 }
 
 // Part returns a copy of the log so far.
@@ -56,7 +65,7 @@ func (l *Log) Part() Part {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Part{Data: bytes.Clone(l.tail), Size: l.size}
+	return Part{Data: bytes.Clone(l.tail), Size: l.size - l.replaced}
 }
 
 // Text returns a log as valid UTF-8, and whether its start is cut off.
