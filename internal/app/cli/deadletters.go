@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,6 +57,9 @@ func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (c
 	return func(flow *client.Flow) error {
 		if err := refuseEmpty(cmd, "reason", "group", "id-prefix", "key", "type"); err != nil {
 			return err
+		}
+		if strings.Contains(filter.Reason, "*") {
+			fmt.Fprintln(cmd.ErrOrStderr(), "--reason takes * literally. To select a listed group, use --group.")
 		}
 		return resolveGroup(cmd.Context(), filter, flow.DeadLetters)
 	}

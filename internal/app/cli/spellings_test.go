@@ -14,5 +14,6 @@ func TestUsualSpellings(t *testing.T) {
 	s.prints("dead-letters redrive jobs --before 7d --yes", 0, `No dead letter`)
 	s.prints("dead-letters drop jobs --before 2026 --yes", exitUsage, `with a unit`)
 	s.prints("jobs logs jobs unknown", exitNotFound, `does not know the job`)
+	s.prints("dead-letters list jobs --reason a*", 0, `use --group`)
 	s.prints("pause jobs", 0, `is suspended`)
 }

@@ -95,7 +95,7 @@ func (v *statusView) run(cmd *cobra.Command, args []string) error {
 		if status.Live != nil && status.Counts != nil && status.Counts.Blocked > 0 {
 			status.BlockedBy = oldestBlockedBy(ctx, flow)
 		}
-		if status.Live != nil && status.Live.Totals.FailedAttempts > 0 && status.Diagnosis.Health != client.HealthOK && v.output.format == "" {
+		if status.Live != nil && status.Diagnosis.Health != client.HealthOK && v.output.format == "" {
 			status.retrying = oldestFailure(ctx, flow)
 		}
 		lines := []string{v.diagnosis(cmd, status.Diagnosis)}

@@ -58,6 +58,8 @@ func LogGap(log *jobjson.Log) string {
 func MissingLogs(job client.Job) string {
 	hasRun := len(job.History) > 0 || job.Attempts > 0 || job.State == queue.StatusConfirmed
 	switch {
+	case job.Phase == "running" && job.Kept.Logs:
+		return "pending until the attempt ends; workpulling logs --job shows its lines so far"
 	case !hasRun, slices.ContainsFunc(job.History, func(a client.Attempt) bool { return a.Log != nil }):
 		return ""
 	case !job.Kept.Logs:

@@ -72,6 +72,7 @@ func TestMissingLogsHaveACause(t *testing.T) {
 	for want, job := range map[string]client.Job{
 		"off":     {},
 		"hidden":  {Kept: jobjson.Kept{Logs: true, Withheld: true}},
+		"pending": {Kept: jobjson.Kept{Logs: true}, Phase: "running"},
 		"expired": {Kept: jobjson.Kept{Logs: true}},
 		"none":    {Kept: jobjson.Kept{Logs: true}, StoredAt: noon},
 	} {
