@@ -39,7 +39,7 @@ func TestLogsAndInputsOfGoHandlers(t *testing.T) {
 			work(t, p, func(ctx context.Context, d Delivery) error {
 				logger.Info("of no job")
 				logger.DebugContext(ctx, "below the level")
-				for _, word := range strings.Fields(string(d.Payload)) {
+				for word := range strings.FieldsSeq(string(d.Payload)) {
 					logger.InfoContext(ctx, word, "attempt", d.Attempt)
 				}
 				clear(d.Payload)

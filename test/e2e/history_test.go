@@ -75,7 +75,7 @@ func startConsole(ctx context.Context, ui *exec.Cmd) func(path string) (string, 
 	Expect(err).NotTo(HaveOccurred())
 	address, token, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(line, "Console:")), "#token=")
 	return func(path string) (string, error) {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"view/flows/documents/"+path, nil)
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, address+"view/flows/documents/"+path, http.NoBody)
 		Expect(err).NotTo(HaveOccurred())
 		request.Header.Set("Authorization", "Bearer "+token)
 		answer, err := http.DefaultClient.Do(request)
