@@ -37,6 +37,28 @@ paths:
 
         The `Workpulling-*` options apply to every job of the request. An event can have them as extensions, such as
         `workpullingnotbefore`. A producer without the capability `scheduling` ignores them, so call `getCapabilities` first.
+
+        An invalid, empty, repeated or contradictory option receives 400, and so does an unknown header or extension that starts with `workpulling`.
+        Over gRPC, a misspelt option is refused too, but other `workpulling-` headers are passed on.
+
+        A client that reads a stream's response only after sending everything should send at most 10,000 lines in a request.
+
+        If a job is refused with `key-full`, the key's later jobs in the same request are refused too, so that they do not overtake the first. On a
+        stream, the key's jobs are refused until you send the first refused line again. The repeat of a stored job is still answered.
+
+        | Event | The handler receives |
+        |---|---|
+        | `data`, with no `datacontenttype` or with `*/json` or `*/*+json` | the JSON value as written, with LF for CRLF; a string keeps its quotes |
+        | `data` under another type | the text of the string; other JSON values are refused |
+        | `data_base64` | the bytes, as `application/octet-stream` if the event has no type |
+        | no data | an empty body |
+        | an attribute that is `null` or empty | no such attribute |
+        | an extension that is a number or a boolean | its text as written, such as `19.99` |
+        | an extension whose name has capitals, such as `tenantId` | the name in lower case |
+        | a `ce-` header in double quotes | the value without the quotes |
+
+        Events in JSON format can be UTF-8, with or without a byte order mark, or UTF-16 with one. A body in binary mode or with an `Idempotency-Key`
+        is never converted.
       parameters:
         - {$ref: '#/components/parameters/Wait'}
         - {$ref: '#/components/parameters/Timeout'}
@@ -47,9 +69,22 @@ paths:
         - {$ref: '#/components/parameters/Key'}
         - name: Workpulling-Replace
           in: header
-          description: >-
+          description: |
             Puts each job in the place of an earlier one with its id that waits, was cancelled or is a dead letter. While workers reconnect to a
             restarted producer, the request waits, and can end with 503.
+
+            | The earlier job | Answer |
+            |---|---|
+            | Waits, is a dead letter, was cancelled or dropped, or is not known | 201. The new job is stored, with a new sequence. |
+            | Waits, and has the same content and no start or expiry time | 200, as for a repeat. |
+            | Is held by a worker, which may have prefetched it | It is left alone: 200 for the same content, and otherwise 422. Cancel it first. |
+            | Has succeeded | It is left alone too, so that the work is not done twice. If the deduplication window has passed, its result is still kept and it is in no batch, the flow cannot compare the content, and always answers 200. |
+            | Is being cancelled | 409. Replace it when it has ended. |
+
+            - You can repeat the request. A delay then starts again, and a job that has failed in between runs again. Of several requests, the last wins.
+            - A replacement without a key is refused while the earlier job holds up its strict key.
+            - A full backlog refuses a replacement as it does a new job. You can still replace the dead letter of a strict key, even if that key is full.
+            - A replaced waiting job counts as cancelled in the metrics, and sends no callback.
           schema: {type: boolean}
         - name: Workpulling-Replace-Job
           in: header
@@ -65,7 +100,15 @@ paths:
           schema: {type: boolean}
         - name: Workpulling-Batch
           in: header
-          description: The name of the caller's batch that the jobs join. At most 200 bytes after percent-decoding, without "|".
+          description: |
+            The name of the caller's batch that the jobs join. At most 200 bytes after percent-decoding, without "|".
+
+            - A batch exists from its first job. To complete one that may have none, close it with `?create=true`, which also sends its callback.
+            - A job is in one batch. If you repeat or replace it under another batch's name, it stays where it is, at the same position.
+              If your own job is in no batch, repeating it with a name adds it to that batch.
+            - If another account replaces a job, it stays in your batch, but you need further rights to cancel it or read its result.
+            - A job that is stored joins its batch, even if you get no answer.
+            - Adding a job opens a closed batch again. If you redrive or replace jobs of a complete batch, it completes again after they have ended.
           schema: {type: string, minLength: 1}
         - name: Workpulling-Resume
           in: header
@@ -348,7 +391,11 @@ paths:
       operationId: getJobResult
       security: *jobs
       summary: Download the result of a confirmed job
-      description: Needs the verb `read-result`, or `create` for the caller's own job. 404 also means that the flow keeps no results.
+      description: |
+        Needs the verb `read-result`, or `create` for the caller's own job. 404 also means that the flow keeps no results.
+
+        The status is 409 if the job is unfinished or did not succeed, and 410 if its result was too large or has been removed. Once the id is
+        forgotten too, it is 404.
       parameters:
         - {$ref: '#/components/parameters/Wait'}
         - {$ref: '#/components/parameters/Timeout'}
@@ -1074,7 +1121,7 @@ components:
     ExpectedID:
       name: id
       in: query
-      description: Answer 404 unless the job at the sequence has this id.
+      description: Answer 404 unless the job at the sequence has this id. Send it, because a restored queue can reuse a sequence.
       schema: {type: string}
     Wait:
       name: wait
@@ -1083,6 +1130,12 @@ components:
         Answer when the job is over. If too many callers wait, the answer comes at once. A submission then gets 504. Look-ups and results alternate
         between the answer of a wait that has timed out, and 429 with a Retry-After of 2. Waits may use 75 % of the connections, or 85 % if they last
         at most 3 s. For a result, the parameter needs no value. Both values mean the same, but older producers refuse `succeeded`.
+
+        Waiting requests may also use three quarters of a producer's memory for requests. At most 1,536 HTTP connections can wait, or 768 from one
+        address. Beyond that, a look-up can get 429 `too-many-waits`, or `Unavailable` with a `RetryInfo` of 2 s over gRPC.
+
+        If your own client uses HTTP/2 or gRPC, send its waits on other connections than its submissions: a connection carries 256 HTTP requests or 64
+        gRPC calls at once. An app's gRPC socket takes 256 connections of 128 calls, whether they wait or not.
       schema: {enum: [confirmed, succeeded]}
     Timeout:
       name: timeout
