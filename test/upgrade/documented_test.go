@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	guide         = "docs/operate/upgrades.md"
-	compatibility = "docs/reference/compatibility.md"
+	guide     = "docs/operate/upgrades.md"
+	upgrading = "UPGRADING.md"
 	// f4f183ce documents its upgrade on this page.
 	earlierGuide = "docs/compatibility.md"
 	// Both versions go to one repository, where a stale digest still names an image.
@@ -134,6 +134,6 @@ func rollBack(ctx context.Context) {
 	current.shell(ctx, current.documented(guide, "helm rollback"))
 	released.awaitOperator(ctx)
 	if released.isFirstRelease() {
-		current.shell(ctx, current.documented(compatibility, "kubectl delete configmap"))
+		current.shell(ctx, current.documented(upgrading, "kubectl delete configmap"))
 	}
 }
