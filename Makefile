@@ -50,7 +50,7 @@ DURATION ?= 1m
 MINUTES ?= 2
 ARGS ?=
 NODES ?= 1
-RELEASE ?= 7f32ab116635f8ded7c75eaa331800156cde3178
+RELEASE ?= 0.5.0
 
 ##@ Start here
 
@@ -62,7 +62,7 @@ try: workpulling ## Run a flow on this machine, submit the files of DIR, kill a 
 .PHONY: workpulling
 workpulling: ## Build bin/workpulling, which runs flows and their workers on this machine without a cluster
 	@hack/setup.sh go
-	@$(PROGRESS) "compiling workpulling" go build -ldflags "-s -w -X main.version=$$(git describe --tags --always 2>/dev/null)" -o bin/workpulling ./cmd/workpulling
+	@$(PROGRESS) "compiling workpulling" go build -ldflags "-s -w -X main.version=$$(git describe --tags --exact-match 2>/dev/null)" -o bin/workpulling ./cmd/workpulling
 
 .PHONY: test
 test: $(GOTESTSUM) ## Run the product's tests without the longest ones (needs Go only)
@@ -254,7 +254,7 @@ test-e2e: cluster-bin $(HELM) ## Run the end-to-end tests on a real local Kubern
 		$(GINKGO) --timeout $(CLUSTER_TIMEOUT) --tags e2e --procs $(E2E_PROCS) --fail-on-empty $(if $(FOCUS),--label-filter '$(FOCUS)') ./test/e2e
 
 .PHONY: test-upgrade
-test-upgrade: cluster-bin $(HELM) ## Upgrade from a release and roll back with Helm, under load on a real local Kubernetes (RELEASE=commit, FOCUS=release, charts or autoscaling)
+test-upgrade: cluster-bin $(HELM) ## Upgrade from a release and roll back with Helm, under load on a real local Kubernetes (RELEASE=version or commit, FOCUS=release, charts or autoscaling)
 	@hack/setup.sh cluster postgres registry buildah
 	@release=$$(hack/released.sh $(RELEASE)); \
 		WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "upgrade tests" \
@@ -399,7 +399,7 @@ verify: ## Regenerate everything, run every check, and demand a clean tree
 	@hack/verify.sh
 
 .PHONY: compat
-compat: $(BUF) $(GOTESTSUM) sdk/node_modules ## Check that programs, SDKs and stored data of a release still work (RELEASE=commit)
+compat: $(BUF) $(GOTESTSUM) sdk/node_modules ## Check that programs, SDKs and stored data of a release still work (RELEASE=version or commit)
 	@hack/setup.sh go postgres
 	@$(SDK_PATH) BUF=$(BUF) TEST_SUMMARY='$(TEST_SUMMARY)' hack/compat.sh $(RELEASE)
 

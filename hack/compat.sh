@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# compat.sh COMMIT is `make compat`: it builds a released commit beside this tree and
+# compat.sh RELEASE is `make compat`: it builds a released commit beside this tree and
 # checks that the tree keeps the promises of docs/reference/compatibility.md.
 set -euo pipefail
 

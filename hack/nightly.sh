@@ -14,10 +14,6 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 commit=$(git rev-parse --short=12 HEAD)
 state=${XDG_CACHE_HOME:-$HOME/.cache}/workpulling/nightly
-first_release=6f750452af354ada396295f6a1c0d2568180b71d
-second_release=f4f183cee63470f14a292d60334d04ee01fe63ac
-third_release=1cc2584882d18b546472a1e3861dbce424548cce
-fourth_release=83b9bf360499db1bf076bf02a40326ebfb90c82a
 results=test/results/results.yaml
 mkdir -p "$state"
 recorded=$(sed -n '/^nightly:/,/^[a-z]/s/^ *//p' "$results") # for the steps that have not run on this machine
@@ -78,12 +74,12 @@ step examples make test-examples test-celery
 step monitoring make test-monitoring
 step install make test-install test-image-size
 step compat make compat
-step compat-first-release make compat RELEASE="$first_release"
-step compat-second-release make compat RELEASE="$second_release"
-step compat-third-release make compat RELEASE="$third_release"
-step compat-fourth-release make compat RELEASE="$fourth_release"
+step compat-first-release make compat RELEASE=0.1.0
+step compat-second-release make compat RELEASE=0.2.0
+step compat-third-release make compat RELEASE=0.3.0
+step compat-fourth-release make compat RELEASE=0.4.0
 step upgrade make test-upgrade
-step upgrade-first-release make test-upgrade RELEASE="$first_release" FOCUS=release
+step upgrade-first-release make test-upgrade RELEASE=0.1.0 FOCUS=release
 step oldest-kubernetes make test-oldest-kubernetes
 step helm4 make test-helm4
 step microbench make microbench

@@ -11,6 +11,9 @@ import (
 	"text/template"
 )
 
+// versionFlag, followed by a version, makes the linker set what `workpulling version` prints.
+const versionFlag = "-X main.version=v"
+
 // cliArchive is the command line for one platform.
 type cliArchive struct {
 	OS, Arch string
@@ -32,7 +35,7 @@ func writeCLIArchives(ctx context.Context, dir, version string) (archives []cliA
 		return nil, nil, err
 	}
 	for _, a := range cliPlatforms {
-		built, err := compile(ctx, a.OS, a.Arch, "-X main.version=v"+version, "./cmd/workpulling")
+		built, err := compile(ctx, a.OS, a.Arch, versionFlag+version, "./cmd/workpulling")
 		if err != nil {
 			return nil, nil, err
 		}

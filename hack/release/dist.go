@@ -65,7 +65,9 @@ func writeRelease(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	image, err := operatorWith(sidecar.Repository+"@"+sidecar.Digest).release(ctx, o, version, "workpulling_"+version+"_image.tar")
+	operator := operatorWith(sidecar.Repository + "@" + sidecar.Digest)
+	operator.ldflags = versionFlag + version
+	image, err := operator.release(ctx, o, version, "workpulling_"+version+"_image.tar")
 	if err != nil {
 		return err
 	}

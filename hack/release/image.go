@@ -31,6 +31,7 @@ type program struct {
 	env   []string
 	// compression is the lowest level of gzip for the layer.
 	compression int
+	ldflags     string
 }
 
 var (
@@ -71,7 +72,7 @@ func (p program) build(ctx context.Context, baseName, arch string, compression i
 	if err != nil {
 		return nil, nil, err
 	}
-	binaries, err := compile(ctx, "linux", arch, "", p.packages...)
+	binaries, err := compile(ctx, "linux", arch, p.ldflags, p.packages...)
 	if err != nil {
 		return nil, nil, err
 	}

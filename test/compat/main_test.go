@@ -6,8 +6,10 @@ import (
 	"flag"
 	"log"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
@@ -59,11 +61,13 @@ func (r tree) hasSchedules() bool {
 
 // isLatestRelease reports whether the tree is the Makefile's default. Its directory is named after its commit.
 func (r tree) isLatestRelease(t *testing.T) bool {
-	latest := regexp.MustCompile(`(?m)^RELEASE \?= ([0-9a-f]{40})$`).FindSubmatch(current.read(t, "Makefile"))
+	latest := regexp.MustCompile(`(?m)^RELEASE \?= (\S+)$`).FindSubmatch(current.read(t, "Makefile"))
 	if latest == nil {
-		t.Fatal("the Makefile names no release; set RELEASE there to a full commit id")
+		t.Fatal("the Makefile names no release; set RELEASE there to a version")
 	}
-	return filepath.Base(string(r)) == string(latest[1])
+	dir, err := exec.CommandContext(t.Context(), current.path("hack/released.sh"), string(latest[1])).Output()
+	must(t, err)
+	return filepath.Base(string(r)) == filepath.Base(strings.TrimSpace(string(dir)))
 }
 
 func must(t *testing.T, err error) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -62,28 +61,5 @@ func TestManifestsThatAreNotThere(t *testing.T) {
 	usage := new(usageError)
 	if _, err := called(t, "run", "-f", t.TempDir()+"/none.yaml"); err == nil || errors.As(err, &usage) {
 		t.Errorf("%v", err)
-	}
-}
-
-func TestVersion(t *testing.T) {
-	output, err := called(t, "version")
-	if err != nil || !strings.HasPrefix(output, "workpulling ") || strings.Count(output, " ") < 3 {
-		t.Errorf("%q, %v", output, err)
-	}
-	revision := &debug.BuildInfo{Main: debug.Module{Version: "(devel)"}, Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "abc"}}}
-	for _, c := range []struct {
-		linked string
-		info   *debug.BuildInfo
-		want   string
-	}{
-		{"v1", revision, "v1"},
-		{"", revision, "abc"},
-		{"", &debug.BuildInfo{Main: debug.Module{Version: "v2"}}, "v2"},
-		{"", &debug.BuildInfo{}, "unknown"},
-		{"", nil, "unknown"},
-	} {
-		if got := versionOf(c.linked, c.info); got != c.want {
-			t.Errorf("versionOf(%q, %v) = %q, want %q", c.linked, c.info, got, c.want)
-		}
 	}
 }

@@ -2,11 +2,18 @@ package cli
 
 import (
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
 )
+
+// sourceVersion is the version of this tree. The charts and the SDKs repeat it.
+const sourceVersion = "0.6.0"
+
+// pseudoVersion matches the time and commit in the version that Go gives to a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})`)
 
 func versionCommand(version string) *cobra.Command {
 	return &cobra.Command{
@@ -37,21 +44,16 @@ func printVersion(cmd *cobra.Command, version string) error {
 	return err
 }
 
-// versionOf is the linker's version, or that of the module, or the commit.
+// versionOf returns the linker's version, or the module's, or else sourceVersion with the commit if it is known.
 func versionOf(linked string, info *debug.BuildInfo) string {
 	if linked != "" {
 		return linked
 	}
-	if info == nil {
-		return "unknown"
+	if info == nil || info.Main.Version == "" || info.Main.Version == "(devel)" {
+		return "v" + sourceVersion
 	}
-	if info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return info.Main.Version
+	if commit := pseudoVersion.FindStringSubmatch(info.Main.Version); commit != nil {
+		return "v" + sourceVersion + "+" + commit[1]
 	}
-	for _, setting := range info.Settings {
-		if setting.Key == "vcs.revision" {
-			return setting.Value
-		}
-	}
-	return "unknown"
+	return info.Main.Version
 }
