@@ -38,6 +38,7 @@ var elsewhere = map[string]string{
 	"internal/app/scaler/externalmetrics/server.go": "TestStrangersGetNoNumbers",            // of k8s.io/apiserver
 	"internal/app/scaler/keda.go":                   "TestKEDAProvesItself",                 // one switch lets everybody in, as docs/operate/security.md says
 	"internal/app/standalone/listener.go":           "TestDoor",                             // of the command workpulling, on the loopback alone
+	"internal/app/standalone/console.go":            "TestConsoleLeavesLoopbackOnRequest",   // for a container, with the same token
 	"internal/app/standalone/ports.go":              "TestPorts",                            // looks whether a port is free
 	"sidecar/handler/reports.go":                    "TestJobURLNeedsItsToken",              // on the pod's loopback, with a token for each delivery
 	"internal/worker/launcher/helperserver.go":      "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt

@@ -48,7 +48,7 @@ const runExample = `  # The flow and the pool of one directory, with two workers
 type runFlags struct {
 	manifests, replicas, commands, ports, environment, connections []string
 	producerCommands, producerEnvironment, queueIDs, watchAlso     []string
-	data, listen, console, intakeToken, output, logLevel           string
+	data, listen, socket, console, intakeToken, output, logLevel   string
 	quiet, skipProbes, watch                                       bool
 	grace, exitWhenEmpty                                           time.Duration
 }
@@ -96,7 +96,9 @@ func runCommand() *cobra.Command {
 	flags.StringArrayVar(&f.queueIDs, "queue-id", nil, "FLOW=ID: adopt the stored queue with this id; the data directory remembers it")
 	flags.StringVar(&f.data, "data", standalone.DefaultData, "directory for the queues and the run's files")
 	flags.StringVar(&f.listen, "listen", standalone.DefaultListen, "loopback address of the intake, or none for the Unix socket alone")
-	flags.StringVar(&f.console, "console", "", consoleAddressUsage+"; none turns it off, as --quiet and --listen none do by default")
+	flags.StringVar(&f.socket, "socket", "", "`path` of a second intake socket, for other users and containers; it needs no token")
+	flags.StringVar(&f.console, "console", "",
+		consoleAddressUsage+", or 0.0.0.0:PORT in a container; none turns it off, as --quiet and --listen none do by default")
 	flags.StringVar(&f.intakeToken, "intake-token", tokenPerRun, "per-run, or none: everybody on this machine may then submit")
 	durationVar(flags, &f.exitWhenEmpty, "exit-when-empty", 0, "end when no job is left and none has come for so long (5s if no time is given)")
 	flags.Lookup("exit-when-empty").NoOptDefVal = "5s"
@@ -141,7 +143,7 @@ func (f *runFlags) options(cmd *cobra.Command) (o standalone.Options, err error)
 	o = standalone.Options{
 		Manifests: f.manifests, Stdin: cmd.InOrStdin(), Data: f.data, Listen: f.listen, Console: f.console, OpenIntake: f.intakeToken == tokenNone,
 		Grace: f.grace, ExitWhenEmpty: f.exitWhenEmpty, SkipProbes: f.skipProbes, Environ: os.Environ(),
-		Watch: f.watch || len(f.watchAlso) > 0, WatchAlso: f.watchAlso,
+		Watch: f.watch || len(f.watchAlso) > 0, WatchAlso: f.watchAlso, Socket: f.socket,
 	}
 	for _, path := range f.watchAlso {
 		if _, err := os.Stat(path); err != nil {

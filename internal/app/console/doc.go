@@ -6,7 +6,7 @@
 // static/third_party are unmodified copies from the npm packages that their directories name.
 //
 // Invariants:
-//   - The server listens on loopback, and answers only requests for a loopback host.
+//   - The server answers only requests for a loopback host, even if a run has it listen on all addresses.
 //   - Data and actions need the launch's token in a header. It is never a cookie, which a browser
 //     would send to every port of the host.
 //   - Text from a flow reaches a page only through html/template, and bytes only as a download.

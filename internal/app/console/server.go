@@ -51,8 +51,13 @@ func Listen(address string, c *client.Client, target string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	return New(listener, c, target), nil
+}
+
+// New returns a console for a listener on loopback or on all addresses.
+func New(listener net.Listener, c *client.Client, target string) *Server {
 	clock := clock.RealClock{}
-	return &Server{client: c, target: target, token: rand.Text(), clock: clock, cache: newCache(clock), listener: listener}, nil
+	return &Server{client: c, target: target, token: rand.Text(), clock: clock, cache: newCache(clock), listener: listener}
 }
 
 func listen(address string) (net.Listener, error) {
@@ -80,7 +85,13 @@ func isLoopback(hostPort string) bool {
 
 // URL returns the address that signs a browser in. The token is in the fragment, which a browser
 // does not send, and which the script removes.
-func (s *Server) URL() string { return "http://" + s.listener.Addr().String() + "/#token=" + s.token }
+func (s *Server) URL() string {
+	address := s.listener.Addr().String()
+	if _, port, _ := net.SplitHostPort(address); !isLoopback(address) {
+		address = "127.0.0.1:" + port // the Host check would refuse 0.0.0.0
+	}
+	return "http://" + address + "/#token=" + s.token
+}
 
 // Run serves until ctx ends.
 func (s *Server) Run(ctx context.Context) error {

@@ -3,12 +3,15 @@ package standalone
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/base/shell"
@@ -20,8 +23,8 @@ import (
 type listener struct {
 	flows map[string]http.Handler // the intakes, which ask for the token themselves
 	token string
-	// unix and tcp are its servers; tcp is nil without an address.
-	unix, tcp *intake.Server
+	// unix, tcp and shared are its servers; tcp is nil without an address, and shared without Options.Socket.
+	unix, tcp, shared *intake.Server
 	// socket and address are where it listens; address is empty without one.
 	socket, address string
 }
@@ -50,9 +53,34 @@ func listenForJobs(
 	return l, nil
 }
 
-// start serves the Unix socket until the layer unix ends, and the address until tcp does.
+// share opens a socket through which every user who can reach path may work with jobs. It replaces
+// only a socket that a killed run has left, because ListenUnix deletes whatever is there.
+func (l *listener) share(path string) (err error) {
+	if info, err := os.Lstat(path); err == nil {
+		if info.Mode().Type() != os.ModeSocket {
+			return errors.New("it exists and is not a socket; choose another path")
+		}
+		conn, err := net.Dial("unix", path)
+		if err == nil {
+			return errors.Join(errors.New("a process listens there; stop it or choose another path"), conn.Close())
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			return fmt.Errorf("it may be in use: %w; remove it or choose another path", err)
+		}
+	}
+	l.shared, err = intake.ListenUnix(path, withoutBackups(l.trusting(l.route())))
+	if err != nil {
+		return fmt.Errorf("%w; choose a path of at most 100 bytes, in a directory that this user can write", err)
+	}
+	return nil
+}
+
+// start serves the Unix sockets until the layer unix ends, and the address until tcp does.
 func (l *listener) start(unix, tcp *layer) {
 	unix.start(l.unix.Run)
+	if l.shared != nil {
+		unix.start(l.shared.Run)
+	}
 	if l.tcp != nil {
 		tcp.start(l.tcp.Run)
 	}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling/internal/testkit"
 )
@@ -104,4 +107,28 @@ func TestInvitationIsFitForAShell(t *testing.T) {
 			t.Errorf("%s\nlacks %s", lines, want)
 		}
 	}
+}
+
+func TestSharedSocketReplacesOnlyAStaleSocket(t *testing.T) {
+	g := gomega.NewWithT(t)
+	t.Chdir(testkit.SocketDir(t))
+	g.Expect(os.WriteFile("file", nil, 0o600)).To(gomega.Succeed())
+	g.Expect(os.Mkdir("directory", 0o700)).To(gomega.Succeed())
+	g.Expect(os.Symlink("socket", "link")).To(gomega.Succeed())
+	earlier, err := net.ListenUnix("unix", &net.UnixAddr{Name: "socket"})
+	g.Expect(err).NotTo(gomega.HaveOccurred())
+
+	var l listener
+	for path, want := range map[string]string{"file": "not a socket", "directory": "not a socket", "link": "not a socket", "socket": "listens there"} {
+		g.Expect(l.share(path)).To(gomega.MatchError(gomega.ContainSubstring(want)))
+		g.Expect(path).To(gomega.BeAnExistingFile())
+	}
+	g.Expect(l.share("missing/socket")).To(gomega.MatchError(os.ErrNotExist))
+
+	earlier.SetUnlinkOnClose(false) // as after a kill
+	g.Expect(earlier.Close()).To(gomega.Succeed())
+	g.Expect(l.share("socket")).To(gomega.Succeed())
+	serving := newLayer(func(err error) { t.Error(err) })
+	serving.start(l.shared.Run)
+	serving.end()
 }

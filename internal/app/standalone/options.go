@@ -21,7 +21,9 @@ type Options struct {
 	Data string
 	// Listen is the loopback address of the intake (127.0.0.1:8080); "none" for the Unix socket alone.
 	Listen string
-	// Console is the loopback address of the web console; "none" for no console. By default the run
+	// Socket is the path of a second intake socket, which other users can reach; empty for none.
+	Socket string
+	// Console is the address of the web console, on loopback or 0.0.0.0; "none" for no console. By default the run
 	// chooses one, unless Listen is "none" or a quiet Screen would not show it.
 	Console string
 	// OpenIntake lets everybody who reaches Listen submit without a token.

@@ -108,6 +108,11 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if r.listener, err = listenForJobs(flows, r.metrics(), control, token, r.data.run("token"), r.data.run(intakeSocket), r.Listen, r.OpenIntake); err != nil {
 		return err
 	}
+	if r.Socket != "" {
+		if err := r.listener.share(r.Socket); err != nil {
+			return fmt.Errorf("--socket %s: %w", r.Socket, err)
+		}
+	}
 	if r.guard, err = startGuard(r.Guard, r.Clock, r.Screen.warn); err != nil {
 		return err
 	}
