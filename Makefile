@@ -168,6 +168,11 @@ test-console: workpulling $(GOTESTSUM) ## Test the web console in Chromium again
 	@hack/setup.sh browser
 	@$(PROGRESS) "console tests" $(call GO_TEST_IN,test/console) -tags browser -count=1 -run '$(FOCUS)' . $(ARGS)
 
+.PHONY: test-compose
+test-compose: workpulling ## Stop, kill and recreate the Compose example on Podman (needs root, and micromamba or conda)
+	@hack/setup.sh compose
+	@$(PROGRESS) "Compose tests" test/compose/with-podman.sh test/compose/test.sh
+
 # The SDKs' tools come from conda-forge and npm. SDK_PATH is a shell word.
 SDK_PATH = PATH="$$(hack/conda-tool.sh sdk/conda-packages.txt):$$PATH"
 
@@ -416,7 +421,7 @@ lint: $(GOLANGCI_LINT) ## Lint every Go module (MODULES='dir …' for some)
 vet-darwin: ## Check that the CLI, `make try` and the tests of `make test` compile for macOS, and vet them
 	@packages=$$(hack/unit-tests.sh packages); $(PROGRESS) "vetting for macOS" go run ./hack/crossvet -os darwin ./hack/try $$packages
 
-RUFF_PATHS = sdk examples/ocr $(EXAMPLES) test/examples
+RUFF_PATHS = sdk examples/compose examples/ocr $(EXAMPLES) test/examples
 
 .PHONY: lint-sdk
 lint-sdk: build-sdk ## Check the SDKs, their tests and the Python examples with ruff, mypy, Prettier, ESLint and tsc

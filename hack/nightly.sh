@@ -69,6 +69,7 @@ e2e e2e-features "!elastic && !($faults)"
 step sources make test-sources
 step rabbitmq4 make test-rabbitmq4
 step console make test-console
+step compose make test-compose
 step sdk make test-sdk ARGS=-slow
 step examples make test-examples test-celery
 step monitoring make test-monitoring

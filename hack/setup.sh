@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# setup.sh go|race|cluster|verify|postgres|prometheus|registry|nginx|buildah|bench|apps|browser|brokers|sdk|ocr…
+# setup.sh go|race|cluster|verify|postgres|prometheus|registry|nginx|buildah|compose|bench|apps|browser|brokers|sdk|ocr…
 # makes sure that the programs a step needs are there. As root on Debian it installs what is missing; elsewhere it names it.
 set -euo pipefail
 
@@ -84,6 +84,16 @@ for need in "$@"; do
 		;;
 	buildah)
 		want buildah buildah
+		;;
+	compose)
+		want podman podman
+		want runc runc
+		want catatonit catatonit
+		want_file /usr/lib/podman/netavark netavark
+		want ip iproute2
+		want iptables iptables
+		want curl curl
+		no_services=true
 		;;
 	bench)
 		# The benchmark starts servers of its own; those that the packages would start by themselves are not wanted.

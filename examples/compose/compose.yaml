@@ -1,0 +1,35 @@
+# docs/guides/compose.md explains this file.
+name: reports
+services:
+  web:
+    image: reports:dev
+    pull_policy: never
+    user: "1000:1000"
+    command: [python3, -u, web.py]
+    init: true
+    restart: unless-stopped
+    environment:
+      WORKPULLING_INTAKE_SOCKET: /intake/intake.sock
+    volumes:
+      - intake:/intake:ro
+    ports:
+      - 127.0.0.1:8000:8000
+
+  worker:
+    image: reports:dev
+    pull_policy: never
+    command: >-
+      workpulling run -f flow.yaml --data /data --replicas reports=2
+      --listen none --socket /intake/intake.sock --console 0.0.0.0:${CONSOLE_PORT:-7733}
+    init: true # reaps the processes that jobs leave behind
+    restart: unless-stopped
+    stop_grace_period: 150s # the pool's drain timeout plus 30 s
+    volumes:
+      - data:/data
+      - intake:/intake
+    ports:
+      - 127.0.0.1:${CONSOLE_PORT:-7733}:${CONSOLE_PORT:-7733} # the same port, so that the printed URL works
+
+volumes:
+  data:
+  intake:
