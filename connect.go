@@ -66,7 +66,7 @@ func locate(ctx context.Context, place runtimeconfig.Place, identity Identity, n
 func peerInRun(runDir, flow string) (transport.Peer, error) {
 	socket, err := filepath.Abs(filepath.Join(runDir, "flows", flow, "producer.sock"))
 	if exists(filepath.Join(runDir, "intake.sock")) && !exists(socket) {
-		err = fmt.Errorf("workpulling: the run has no socket %s; check the flow's name, or give the run a shorter --data", socket)
+		err = fmt.Errorf("workpulling: the run has no socket %s; check the flow's name, or give the run a shorter --data (its --socket serves only HTTP)", socket)
 	}
 	const maxSocketPath = 103
 	cwd, _ := os.Getwd() // without it, Rel fails
