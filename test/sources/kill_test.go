@@ -204,7 +204,7 @@ func stayWithinMemory(t *testing.T, broker sourcetest.Broker, size, count int) {
 	reader := b.startSourceProcess()
 	b.awaitJobs(count)
 	t.Logf("%d messages of %d bytes: at most %d MiB", count, size, reader.peakMiB())
-	if limit := max(64, 6*size>>20); reader.peakMiB() >= limit { // as docs/guides/sources.md says
+	if limit := max(64, 6*size>>20); reader.peakMiB() >= limit { // as docs/design/sources.md says
 		t.Errorf("the source needs %d MiB or more", limit)
 	}
 }
