@@ -394,13 +394,15 @@ func TestProgressShowsFailureWorkerAndNextTry(t *testing.T) {
 	w.submit(w.producer(1), "", 1)
 	ref := w.job("1").Ref()
 	w.advance(time.Second)
-	w.equal("running", w.ctl.Progress(ref), Progress{Worker: "a", Running: true})
+	w.equal("running", w.ctl.Progress(ref), Progress{Worker: "a", Running: true, RunningSince: startReport})
 	a.finish("1", protocol.Nacked)
 	failure := Failure{Ref: ref, Attempt: 1, Worker: "a", Reason: "nacked", At: time.Second}
 	const nextTry, rest = 1750 * time.Millisecond, 3500 * time.Millisecond // two tries, and a back-off of 1.5 s
 	w.equal("backing off", w.ctl.Progress(ref), Progress{LastFailure: failure, NextTry: nextTry, RetriesEnd: nextTry + rest})
 	w.advance(time.Second)
-	w.equal("retried", w.ctl.Progress(ref), Progress{Worker: "a", Running: true, LastFailure: failure, RetriesEnd: w.ctl.now + rest})
+	w.equal("retried", w.ctl.Progress(ref), Progress{
+		Worker: "a", Running: true, RunningSince: nextTry + startReport, LastFailure: failure, RetriesEnd: w.ctl.now + rest,
+	})
 	ref.StoreSeq++
 	w.equal("another job of that id", w.ctl.Progress(ref), Progress{})
 }

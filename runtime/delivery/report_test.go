@@ -217,12 +217,14 @@ func TestProgressBelongsToTheRunningAttempt(t *testing.T) {
 	w.batches = nil
 	a.inject(report)
 	w.same("progress", w.ctl.Progress(ref), Progress{
-		Worker: "a", Running: true, HasReported: true, ReportedAt: w.now, Reported: protocol.Progress{Percent: 100, Message: "almost"},
+		Worker: "a", Running: true, RunningSince: startReport,
+		HasReported: true, ReportedAt: w.now, Reported: protocol.Progress{Percent: 100, Message: "almost"},
 	})
 	w.same("writes and answers", []int{len(w.batches), len(a.checkpointAcks())}, []int{0, 0})
 
 	a.answer("1", HandlerDone{Outcome: protocol.Delayed, RetryAfter: time.Second})
+	nextTry := w.ctl.Progress(ref).NextTry
 	w.advance(2 * time.Second)
-	w.same("progress of the next attempt", w.ctl.Progress(ref), Progress{Worker: "a", Running: true})
+	w.same("progress of the next attempt", w.ctl.Progress(ref), Progress{Worker: "a", Running: true, RunningSince: nextTry + startReport})
 	w.same("reports held", len(w.ctl.roster.ring[0].reports), 0)
 }
