@@ -50,12 +50,12 @@ func TestVersionIsTheSameEverywhere(t *testing.T) {
 		{"sdk/package-lock.json", npm},
 		{"internal/app/cli/scaffold/templates/node-sdk/workpulling/package.json.tmpl", npm},
 	} {
-		text, err := os.ReadFile(filepath.Join("../../..", c.file))
+		text, err := os.ReadFile(filepath.Join("..", "..", "..", c.file))
 		if err != nil {
 			t.Fatal(err)
 		}
 		found := regexp.MustCompile(c.pattern).FindStringSubmatch(string(text))
-		if found == nil || found[1] != sourceVersion {
+		if len(found) < 2 || found[1] != sourceVersion {
 			t.Errorf("%s has %q; set its version to %s", c.file, found, sourceVersion)
 		}
 	}
