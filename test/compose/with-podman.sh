@@ -42,7 +42,7 @@ network_backend = "netavark"
 network_config_dir = "$state/networks"
 END
 
-tar -xOf "$state/python.tar" layer.tar | podman import --quiet --change 'ENV PATH=/usr/local/bin:/usr/bin:/bin' - docker.io/library/python:3.14-slim
+tar -xOf "$state/python.tar" layer.tar | podman import --quiet --change 'ENV PATH=/usr/local/bin:/usr/bin:/bin' - python:3.14-slim
 tar -C "$root/bin" -c --transform 's|^|workpulling/|' workpulling | podman import --quiet - workpulling:dev
 podman system service --time 0 "$DOCKER_HOST" &
 trap 'podman rm --all --force --time 0 >/dev/null' EXIT # removes their cgroups
