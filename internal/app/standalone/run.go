@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -54,7 +55,9 @@ func Run(ctx context.Context, options Options) error {
 		return err
 	}
 	r := &run{Options: options, plan: planned, producers: map[string]*producer.Sidecar{}, paces: map[string]*pace{}}
-	if r.data, err = openData(options.Data); err != nil {
+	if r.data, err = openData(options.Data); errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("%w; make user %d the owner of %s and its files, or choose another directory with --data", err, os.Getuid(), options.Data)
+	} else if err != nil {
 		return err
 	}
 	defer r.data.close()
