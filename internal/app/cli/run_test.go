@@ -271,6 +271,39 @@ func TestASignalDrains(t *testing.T) {
 	}
 }
 
+func TestAStopWaitsForAnExtendedTimeoutUnlessThePoolLimitsItsDrain(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		setting, script string
+		wantDeadline    bool
+	}{
+		"extended":      {script: "workpulling-job extend 1h"},
+		"not extended":  {script: "true", wantDeadline: true},
+		"limited drain": {setting: "drain: {timeoutSeconds: 600}", script: "workpulling-job extend 1h", wantDeadline: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBench(t, fmt.Sprintf(replacedFlow, c.setting))
+			b.start()
+			noticed := "workpulling-job draining >deadline"
+			if c.wantDeadline { // the deadline can follow the first notice
+				noticed += " && grep -q . deadline"
+			}
+			b.submit("jobs", "long", c.script+"; touch waiting; until "+noticed+"; do sleep 0.05; done")
+			testkit.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
+			b.signal(syscall.SIGTERM)
+			if code := b.wait(); code != 0 || strings.Contains(b.said(), "jobs are left") {
+				t.Errorf("ended with %d:\n%s", code, b.said())
+			}
+			raw, err := os.ReadFile(filepath.Join(b.results, "deadline"))
+			must(err)
+			if deadline := strings.TrimSpace(string(raw)); (deadline != "") != c.wantDeadline {
+				t.Errorf("the job's deadline is %q; want one: %t", deadline, c.wantDeadline)
+			}
+		})
+	}
+}
+
 // An app that opens streams finds the socket of its worker, and a program the socket for producer streams.
 func TestAnAppWithStreams(t *testing.T) {
 	t.Parallel()

@@ -48,7 +48,7 @@ func TestWatchRestartsWithoutUsingAnAttempt(t *testing.T) {
 	testkit.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
 
 	save("exit 2")
-	says("the restart waits for running jobs (1), for up to 1s")
+	says("the restart waits for running jobs (1); cancel them")
 	says("exit code 2")
 	must(os.WriteFile(filepath.Join(b.results, "go"), nil, 0o600))
 	save(app)

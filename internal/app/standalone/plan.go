@@ -185,6 +185,11 @@ func (p *poolPlan) streams() bool {
 	return p.Spec.Handler.Stream != nil || p.Spec.Handler.Command != nil
 }
 
+// limitsDrain reports whether the spec sets a limit that also holds for jobs with an extended timeout.
+func (p *poolPlan) limitsDrain() bool {
+	return p.Spec.Drain.TimeoutSeconds > 0 || p.Spec.Template.Spec.TerminationGracePeriodSeconds != nil
+}
+
 // drain is how long a worker may take to finish what it runs.
 func (p *poolPlan) drain() time.Duration {
 	return time.Duration(p.DrainTimeoutSeconds()) * time.Second

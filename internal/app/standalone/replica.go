@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
+
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/worker/appprobe"
@@ -181,23 +183,27 @@ func (r *replica) run(ctx context.Context) error {
 
 func (r *replica) announceWait() {
 	if running := r.sidecar().Status().Running; running > 0 {
-		r.app.say("%s: the restart waits for running jobs (%d), for up to %s; cancel them, or lower the pool's spec.drain.timeoutSeconds",
-			r.name, running, r.pool.drain())
+		r.app.say("%s: the restart waits for running jobs (%d); cancel them, or limit the wait with the pool's spec.drain.timeoutSeconds", r.name, running)
 	}
 }
 
 // runSidecar runs the sidecar and its app until ctx ends or the worker has to be replaced. The app
 // goes on until the worker has drained.
 func (r *replica) runSidecar(ctx context.Context) error {
-	var replacing sync.WaitGroup
-	defer replacing.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	replacing.Go(func() {
+	var draining sync.WaitGroup
+	defer draining.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	sidecarCtx, stopSidecar := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopSidecar()
+	draining.Go(func() {
+		defer stopSidecar()
 		if cause := r.awaitReplacement(ctx); cause != "" {
 			r.record("draining the worker and restarting its app, because " + cause)
 			r.sidecar().Drain(ctx)
-			stop()
+		}
+		if ctx.Err() != nil && sidecarCtx.Err() == nil && !r.pool.limitsDrain() {
+			r.finishJobs(sidecarCtx)
 		}
 	})
 	appCtx, stopApp := context.WithCancel(context.WithoutCancel(ctx))
@@ -206,12 +212,26 @@ func (r *replica) runSidecar(ctx context.Context) error {
 		r.app.run(appCtx)
 		r.output.flush()
 	})
-	err := r.sidecar().Run(ctx)
+	err := r.sidecar().Run(sidecarCtx)
 	r.process.Stop()
 	if err != nil {
 		return fmt.Errorf("worker %s: %w", r.name, err)
 	}
 	return nil
+}
+
+// finishJobs drains like a scale-down, which waits for extended timeouts, until no job runs. It leaves
+// the wait for stored outcomes to the sidecar's own stop, which gives up if the flows are halted.
+func (r *replica) finishJobs(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	sidecar := r.sidecar()
+	go wait.UntilWithContext(ctx, func(context.Context) {
+		if status := sidecar.Status(); status.Draining && status.Running == 0 {
+			cancel()
+		}
+	}, replacePoll)
+	sidecar.Drain(ctx)
 }
 
 // pulls says whether the worker pulls from a flow.
