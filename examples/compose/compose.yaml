@@ -23,7 +23,9 @@ services:
       --listen none --socket /intake/intake.sock --console 0.0.0.0:${CONSOLE_PORT:-7733}
     init: true # reaps the processes that jobs leave behind
     restart: unless-stopped
-    stop_grace_period: 150s # the pool's drain timeout plus 30 s
+    stop_grace_period: 150s # raise it for jobs of more than two minutes
+    environment:
+      WORKPULLING_INTAKE_SOCKET: /intake/intake.sock # for scripts under `docker compose exec`
     volumes:
       - data:/data
       - intake:/intake
