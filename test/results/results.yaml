@@ -251,27 +251,27 @@ console: |
   Over a million waiting jobs, five of eight pages answered within 8 ms. The newest jobs took 110 ms, those of one key 330 ms, and 10,000 dead letters 290 ms.
   The cost of eight open pages to the flow was below the machine's noise.
 crash-local: |
-  `make crash FOCUS=TestKillsUnderLoad DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 11.24.
+  `make crash FOCUS=TestKillsUnderLoad DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 4.91.
 
-  67 faults in 2m7s. Peak resident memory: producer 81 MiB, worker 43 MiB.
-  Jobs: 28,422 stored, 28,387 confirmed, 35 dead letters, **0 lost**.
-  Reruns: 815, of which 59 followed a success. Overlapping runs on one worker: 0.
+  79 faults in 2m13s. Peak resident memory: producer 71 MiB, worker 45 MiB.
+  Jobs: 35,025 stored, 35,006 confirmed, 19 dead letters, **0 lost**.
+  Reruns: 846, of which 150 followed a success. Overlapping runs on one worker: 0.
 crash-outage: |
-  `make crash FOCUS=TestTheAPIServerIsAway DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 7.39.
+  `make crash FOCUS=TestTheAPIServerIsAway DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 6.10.
 
-  Jobs: 42,048 stored, 42,003 confirmed, 45 dead letters, **0 lost**.
-  Reruns: 934, of which 12 followed a success. Overlapping runs on one worker: 0.
+  Jobs: 42,077 stored, 42,051 confirmed, 26 dead letters, **0 lost**.
+  Reruns: 733, of which 11 followed a success. Overlapping runs on one worker: 0.
 crash-postgres: |
-  `make crash FOCUS=TestKillsOnASharedQueue DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 6.24.
+  `make crash FOCUS=TestKillsOnASharedQueue DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 6.64.
 
-  60 faults in 2m26s. Peak resident memory: producer 64 MiB, worker 43 MiB.
-  Jobs: 14,184 stored, 14,165 confirmed, 19 dead letters, **0 lost**.
-  Reruns: 471, of which 131 followed a success. Overlapping runs on one worker: 0.
+  66 faults in 2m3s. Peak resident memory: producer 60 MiB, worker 42 MiB.
+  Jobs: 11,859 stored, 11,854 confirmed, 5 dead letters, **0 lost**.
+  Reruns: 274, of which 54 followed a success. Overlapping runs on one worker: 0.
 crash-takeover: |
-  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 9.09.
+  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 11.31.
 
-  Takeover time over 36 kills: shortest 426ms, median 754ms, longest 987ms.
-  Jobs lost: 0 of 27,778.
+  Takeover time over 34 kills: shortest 408ms, median 689ms, longest 1.637s.
+  Jobs lost: 0 of 31,127.
 disk: |
   `go test ./runtime/queue/local -run - -bench Space -benchtime 1x` at commit e43fde5b.
 
@@ -367,10 +367,10 @@ nightly: |
   | Step | Result | Minutes | Commit |
   |---|---|--:|---|
   | unit | Passed | 35 | 54857833a200 |
-  | seeds | Passed | 16 | 9114b33201b6 |
+  | seeds | Passed | 3 | 464d0ecf2ae2 |
   | mutants | Passed | 47 | b7d9e3f4390a |
   | fuzz | Passed | 54 | 1df17ffe8fcb |
-  | crash | Passed | 27 | 9114b33201b6 |
+  | crash | Passed | 24 | 464d0ecf2ae2 |
   | memory | Passed | 60 | 698cf209be32 |
   | soak | Passed | 7 | 52fa7983b211 |
   | lagging-caches | Passed | 16 | 60688154dfe3 |
@@ -385,6 +385,7 @@ nightly: |
   | sources | Passed | 26 | df951fe3d14e |
   | rabbitmq4 | Passed | 9 | df951fe3d14e |
   | console | Passed | 8 | 04e3b958ec74 |
+  | compose | Not run | | |
   | sdk | Passed | 8 | 52fa7983b211 |
   | examples | Passed | 19 | 6fc24829a84a |
   | monitoring | Passed | 3 | df951fe3d14e |
@@ -394,7 +395,7 @@ nightly: |
   | compat-second-release | Passed | 6 | df951fe3d14e |
   | compat-third-release | Passed | 5 | df951fe3d14e |
   | compat-fourth-release | Not run | | |
-  | upgrade | Not run | | |
+  | upgrade | Passed | 14 | 464d0ecf2ae2 |
   | upgrade-first-release | Passed | 12 | 47e3f7ed7a81 |
   | oldest-kubernetes | Passed | 24 | 52ea9f10c20a |
   | helm4 | Passed | 15 | 52fa7983b211 |
@@ -452,7 +453,7 @@ sdk-processes: |
 
   With `--only python python-processes --compute-ms 100 --rounds 3 --jobs 40`, each job computes for 100 ms. Processes then finish 19 jobs a second, and threads 10.
 seeds: |
-  `make sweep SEEDS=20000` at commit 9114b33201b6, 2 cores, load average 14.73.
+  `make sweep SEEDS=20000` at commit 464d0ecf2ae2, 2 cores, load average 2.27.
 
   Seeds 1 to 20,000 broke no invariant.
 slow-start: |
