@@ -18,6 +18,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/kube/restclient"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -70,6 +71,7 @@ func TestLogsShowInitContainersUntilTheAppStarts(t *testing.T) {
 }
 
 func TestLogsOfOneJobInARun(t *testing.T) {
+	began := time.Now()
 	s := startSteered(t)
 	shows, stop := s.background("logs jobs --job order-17 --follow")
 	shows(`does not know the job`)
@@ -86,6 +88,12 @@ func TestLogsOfOneJobInARun(t *testing.T) {
 	s.prints("logs jobs --job quiet", 0, `No line carries the id local\|quiet`, `jobs get jobs 'local\|quiet' --data`)
 	s.prints("logs jobs --job order", exitNotFound, `No line carries`)
 	s.prints("logs jobs --job order-1 --tail 5", exitUsage)
+
+	older, _ := standalone.OutputLogs(s.data)
+	must(os.WriteFile(older, nil, 0o600))
+	s.prints("logs jobs --job order-1", 0, `bad pear`, `first lines may be gone`)
+	must(os.Chtimes(older, time.Time{}, began))
+	s.until("logs jobs --job order-1", `^(\[echoes-0\] .*\n)+$`)
 }
 
 // serveLogs is an API server with the pods a, b and c of pool p. The app of c has restarted.
