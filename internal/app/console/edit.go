@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"mime"
 	"net/http"
 	"slices"
 	"strings"
@@ -159,6 +160,19 @@ func unlessEdited(original, field string) string {
 	return field
 }
 
+// checkJSON refuses an edited payload that only claims to be JSON, because a typo would replace the original.
+func (d draft) checkJSON(edited client.Event) error {
+	mediaType, _, _ := mime.ParseMediaType(edited.ContentType) // a malformed type claims nothing
+	claimsJSON := strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
+	if !claimsJSON || bytes.Equal(edited.Payload, d.Payload) {
+		return nil
+	}
+	if err := json.Unmarshal(bytes.TrimPrefix(edited.Payload, []byte("\ufeff")), new(json.RawMessage)); err != nil {
+		return invalid("the payload is not JSON: %v; correct it, or change the content type", err)
+	}
+	return nil
+}
+
 func resubmit(ctx context.Context, r *http.Request, flow *client.Flow) (outcome, error) {
 	var e edits
 	var d draft
@@ -170,7 +184,11 @@ func resubmit(ctx context.Context, r *http.Request, flow *client.Flow) (outcome,
 			return outcome{}, err
 		}
 	}
-	receipt, err := d.submit(ctx, flow, d.apply(e))
+	event := d.apply(e)
+	if err := d.checkJSON(event); err != nil {
+		return outcome{}, err
+	}
+	receipt, err := d.submit(ctx, flow, event)
 	done := outcome{Message: "Replaced the job.", Location: link(r.PathValue("flow"), "job", "id", receipt.ID)}
 	switch {
 	case d.Source == "" && !d.ReplaceByID:

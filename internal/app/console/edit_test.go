@@ -62,6 +62,25 @@ func TestRunningAgainMakesAnUnrelatedJob(t *testing.T) {
 	}
 }
 
+func TestEditedJSONMustParse(t *testing.T) {
+	const original = `{"customer": 7`
+	d := draft{Event: client.Event{Submission: client.Submission{Payload: []byte(original)}}}
+	for _, c := range []struct {
+		contentType, payload string
+		refused              bool
+	}{
+		{"application/json", `{"customer": 8,}`, true},
+		{"Application/LD+JSON; charset=utf-8", ``, true},
+		{"application/json", "\ufeff{\"customer\": 8}\n", false},
+		{"application/json", original, false},
+		{"text/plain", `{"customer": 8,}`, false},
+	} {
+		if err := d.checkJSON(d.apply(edits{Payload: c.payload, Type: c.contentType})); (err != nil) != c.refused {
+			t.Errorf("%q as %s: %v", c.payload, c.contentType, err)
+		}
+	}
+}
+
 func TestFormWarnsIfTheProducerCannotReplaceByID(t *testing.T) {
 	for _, supported := range []bool{false, true} {
 		var form editForm
