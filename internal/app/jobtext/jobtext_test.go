@@ -31,6 +31,10 @@ func TestWaitsForNamesTheCause(t *testing.T) {
 		return client.Status{Live: &client.Live{Workers: []client.Worker{w}}}
 	}
 	runnable := client.Job{Phase: "runnable"}
+	heldBack := client.Status{OtherProblems: []client.Diagnosis{{Reason: "JobHeldBack", Job: "suspect"}}}
+	appDown := with(client.Worker{Connected: true, Slots: 2})
+	appDown.Diagnosis.Health = client.HealthError
+	unknownTask := []client.Attempt{{Outcome: "delayed", Reason: "no task sned"}}
 	for want, c := range map[string]struct {
 		job  client.Job
 		flow client.Status
@@ -38,6 +42,10 @@ func TestWaitsForNamesTheCause(t *testing.T) {
 		"resumed, and for its start time": {client.Job{Phase: "scheduled"}, client.Status{State: "Suspended"}},
 		"back-off":                        {job: client.Job{Phase: "scheduled", Attempts: 1}},
 		"handler asked":                   {job: client.Job{Phase: "scheduled", Attempts: 1, History: []client.Attempt{{Outcome: "delayed"}}}},
+		"asked for: no task sned":         {job: client.Job{Phase: "scheduled", History: unknownTask}},
+		"a spare worker. ":                {client.Job{ID: "suspect", Phase: "scheduled", Attempts: 1}, heldBack},
+		"spare worker if it was":          {client.Job{ID: "other", Phase: "scheduled", Attempts: 1}, heldBack},
+		"a worker that takes jobs. ":      {runnable, appDown},
 		"its key":                         {job: client.Job{Phase: "blocked", BlockedBy: "other jobs of its key"}},
 		"end of a pause":                  {runnable, client.Status{Diagnosis: client.Diagnosis{Health: client.HealthError, Reason: "RevisionPaused"}}},
 		"time, and for a worker":          {client.Job{Phase: "scheduled"}, client.Status{Live: &client.Live{}}},

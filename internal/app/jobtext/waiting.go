@@ -3,6 +3,7 @@ package jobtext
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
@@ -11,6 +12,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
+const backOff = "the end of its back-off after a failure"
+
 // Waits reports whether a job is unfinished and does not run.
 func Waits(job client.Job) bool { return job.State == queue.StatusStored && job.Phase != "running" }
 
@@ -18,6 +21,8 @@ func Waits(job client.Job) bool { return job.State == queue.StatusStored && job.
 func WaitsFor(job client.Job, flow client.Status) string {
 	const suspension = "the suspended flow to be resumed"
 	suspended := flow.State == runtimeconfig.StateSuspended
+	problems := append([]client.Diagnosis{flow.Diagnosis}, flow.OtherProblems...)
+	heldBack := slices.IndexFunc(problems, func(d client.Diagnosis) bool { return d.Reason == v1alpha1.ReasonJobHeldBack })
 	switch own := ownCause(job); {
 	case !Waits(job):
 		return ""
@@ -25,23 +30,24 @@ func WaitsFor(job client.Job, flow client.Status) string {
 		return suspension + ", and for " + own
 	case suspended:
 		return suspension
+	case heldBack >= 0 && problems[heldBack].Job == job.ID: // it keeps being postponed, which looks like a back-off
+		return "a spare worker. " + problems[heldBack].String()
+	case heldBack >= 0 && own == backOff: // status names only one of the jobs that are held back
+		return own + ", and for a spare worker if it was running when its worker crashed"
 	case own != "" && flow.Live != nil && len(flow.Live.Workers) == 0:
-		return own + ", and for " + workersCause(flow.Live)
+		return own + ", and for " + workersCause(flow)
 	case own != "":
 		return own
 	}
-	for _, d := range append([]client.Diagnosis{flow.Diagnosis}, flow.OtherProblems...) {
-		switch {
-		case d.Reason == v1alpha1.ReasonJobHeldBack && d.Job == job.ID:
-			return "a spare worker. " + d.String()
-		case d.Reason == v1alpha1.ReasonRevisionPaused && d.Health == client.HealthError:
+	for _, d := range problems {
+		if d.Reason == v1alpha1.ReasonRevisionPaused && d.Health == client.HealthError {
 			return "the end of a pause. " + d.String()
 		}
 	}
 	if flow.Diagnosis.Health == client.HealthError {
-		return workersCause(flow.Live) + ". " + flow.Diagnosis.String()
+		return workersCause(flow) + ". " + flow.Diagnosis.String()
 	}
-	return workersCause(flow.Live)
+	return workersCause(flow)
 }
 
 // ownCause returns what would hold the job even if a slot were free.
@@ -50,19 +56,19 @@ func ownCause(job client.Job) string {
 	case job.Phase != "scheduled":
 		return job.BlockedBy
 	case n > 0 && job.History[n-1].Outcome == "delayed":
-		return "the end of a delay that its handler asked for"
+		return strings.TrimSuffix("the end of a delay that its handler asked for: "+Failure(job.History[n-1].Reason), ": ")
 	case job.Attempts > 0 || job.LastFailure.Reason != "":
-		return "the end of its back-off after a failure"
+		return backOff
 	}
 	return "its start time"
 }
 
-func workersCause(live *client.Live) string {
-	if live == nil {
+func workersCause(flow client.Status) string {
+	if flow.Live == nil {
 		return "a worker with a free slot"
 	}
 	var connected, slots, busy, idle int
-	for _, w := range live.Workers {
+	for _, w := range flow.Live.Workers {
 		if w.Connected && !w.Draining {
 			connected++
 			slots += w.Slots
@@ -77,6 +83,8 @@ func workersCause(live *client.Live) string {
 		return "its turn"
 	case busy > 0 && busy == slots:
 		return fmt.Sprintf("a free slot: %d of %d are busy", busy, slots)
+	case flow.Diagnosis.Health == client.HealthError: // the diagnosis has the cause
+		return "a worker that takes jobs"
 	}
 	return "a free slot: the workers are starting, paused after failures, or busy"
 }
