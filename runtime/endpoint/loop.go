@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/utils/clock"
@@ -125,26 +126,38 @@ func (l *loop) wakeUp() {
 	}
 }
 
-// call runs f on the loop and waits for it.
+// call runs f on the loop and waits for it. After an error, f has not run and never will, so the
+// caller may always read what f writes.
 func (l *loop) call(ctx context.Context, f func()) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	ran := make(chan struct{})
-	if !l.doUnless(ctx.Done(), func() { f(); close(ran) }) {
+	var claimed atomic.Bool // by the loop to run f, or by the caller to give up
+	run := func() {
+		if claimed.CompareAndSwap(false, true) {
+			f()
+			close(ran)
+		}
+	}
+	if !l.doUnless(ctx.Done(), run) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		return ErrUnavailable
 	}
+	err := ErrUnavailable
 	select {
 	case <-ran:
-		return nil
 	case <-l.done:
-		return ErrUnavailable
 	case <-ctx.Done():
-		return ctx.Err()
+		err = ctx.Err()
 	}
+	if claimed.CompareAndSwap(false, true) {
+		return err
+	}
+	<-ran
+	return nil
 }
 
 // run drives m until ctx has ended and stop returns true. Once ctx has ended, it calls stop after

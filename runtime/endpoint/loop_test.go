@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/utils/clock"
@@ -143,6 +144,46 @@ func TestLoopMakesCallersWaitWhileTooMuchIsQueued(t *testing.T) {
 	close(goOn)
 	if !<-waited {
 		t.Error("the closure that waited for room was refused")
+	}
+}
+
+// A caller reads what its closure has written, so the closure must not outlast the call.
+func TestACancelledCallRunsWholeOrNotAtAll(t *testing.T) {
+	for name, started := range map[string]bool{"queued": false, "started": true} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
+				l, _, _ := startLoop(t)
+				proceed := make(chan struct{})
+				l.post(func() { <-proceed })
+				synctest.Wait()
+
+				ctx, cancel := context.WithCancel(t.Context())
+				finish := make(chan struct{})
+				ran := false
+				result := make(chan error, 1)
+				go func() {
+					result <- l.call(ctx, func() {
+						<-finish
+						ran = true
+					})
+				}()
+				synctest.Wait()
+				if started {
+					close(proceed)
+					synctest.Wait()
+				}
+				cancel()
+				synctest.Wait()
+				if !started {
+					close(proceed)
+				}
+				close(finish)
+				synctest.Wait()
+				if err := <-result; ran != started || (err == nil) != started {
+					t.Errorf("ran %t, error %v", ran, err)
+				}
+			})
+		})
 	}
 }
 

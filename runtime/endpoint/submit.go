@@ -204,9 +204,6 @@ func (p *Producer) storing(ctx context.Context, ids []string) (storing bool, err
 	for _, id := range ids {
 		wanted[id] = true
 	}
-	answer := make(chan bool, 1) // the call can outlast ctx
-	if err := p.loop.call(ctx, func() { answer <- p.failure != nil || p.submitter.mayStore(wanted) }); err != nil {
-		return false, err
-	}
-	return <-answer, nil
+	err = p.loop.call(ctx, func() { storing = p.failure != nil || p.submitter.mayStore(wanted) })
+	return storing, err
 }

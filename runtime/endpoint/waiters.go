@@ -63,7 +63,7 @@ func (w waiters) remove(ref queue.JobRef, waiter chan waitResult) {
 // producer stops or fails first; the job remains stored.
 func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) {
 	waiter := make(chan waitResult, 1)
-	defer p.loop.post(func() { p.waiters.remove(ref, waiter) }) // a call that fails may still add it
+	defer p.loop.post(func() { p.waiters.remove(ref, waiter) })
 	if err := p.loop.call(ctx, func() { p.addWaiter(ref, waiter) }); err != nil {
 		return Settled{}, err
 	}
