@@ -63,10 +63,10 @@ func (w waiters) remove(ref queue.JobRef, waiter chan waitResult) {
 // producer stops or fails first; the job remains stored.
 func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) {
 	waiter := make(chan waitResult, 1)
-	defer p.loop.post(func() { p.waiters.remove(ref, waiter) })
 	if err := p.loop.call(ctx, func() { p.addWaiter(ref, waiter) }); err != nil {
 		return Settled{}, err
 	}
+	defer p.loop.post(func() { p.waiters.remove(ref, waiter) })
 	// The job may have ended already. Checking after registering the waiter leaves no gap.
 	state, err := p.Lookup(ctx, ref.MessageID)
 	switch {
