@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -72,7 +73,7 @@ func compareWithSDK(t *testing.T, raw []byte, want, got protocol.Job) {
 			t.Errorf("%q has the %s %q, want %q", raw, name, got.Headers[key], want.Headers[key])
 		}
 	}
-	if media := want.Headers[protocol.HeaderContentType]; media == typeJSON || !declaresJSON(media) {
+	if media := want.Headers[protocol.HeaderContentType]; media == typeJSON || !cloudevents.DeclaresJSON(media) {
 		if diff := cmp.Diff(bytes.Fields(want.Payload), bytes.Fields(got.Payload)); diff != "" {
 			t.Errorf("payload of %q (-want +got):\n%s", raw, diff)
 		}

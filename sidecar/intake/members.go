@@ -3,10 +3,10 @@ package intake
 import (
 	"bytes"
 	"encoding/base64"
-	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -65,7 +65,7 @@ func (m *members) decodeData() error {
 	switch {
 	case !isNull(m.rawBase64):
 		return m.decodeBase64()
-	case m.rawData != nil && declaresJSON(string(m.core[attributeContentType])):
+	case m.rawData != nil && cloudevents.DeclaresJSON(string(m.core[attributeContentType])):
 		// Line breaks in JSON are white space, and a job must not depend on how a file ends its lines.
 		m.data, m.isJSON = bytes.ReplaceAll(m.rawData, []byte("\r\n"), []byte("\n")), true
 	case isNull(m.rawData):
@@ -92,13 +92,6 @@ func (m *members) decodeBase64() error {
 		return malformed(`the member "data_base64" must be standard Base64 with padding: %v`, err)
 	}
 	return nil
-}
-
-// declaresJSON reports whether the member data is a JSON value under this datacontenttype.
-func declaresJSON(contentType string) bool {
-	media, _, _ := strings.Cut(contentType, ";")
-	media = strings.ToLower(strings.TrimSpace(media))
-	return media == "" || strings.HasSuffix(media, "/json") || strings.HasSuffix(media, "+json")
 }
 
 // isNull reports whether a JSON value is null or absent.

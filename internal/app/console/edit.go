@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"mime"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,6 +14,8 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 const (
@@ -162,12 +163,11 @@ func unlessEdited(original, field string) string {
 
 // checkJSON refuses an edited payload that only claims to be JSON, because a typo would replace the original.
 func (d draft) checkJSON(edited client.Event) error {
-	mediaType, _, _ := mime.ParseMediaType(edited.ContentType) // a malformed type claims nothing
-	claimsJSON := strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
+	claimsJSON := edited.ContentType != "" && cloudevents.DeclaresJSON(edited.ContentType)
 	if !claimsJSON || bytes.Equal(edited.Payload, d.Payload) {
 		return nil
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(edited.Payload, []byte("\ufeff")), new(json.RawMessage)); err != nil {
+	if err := json.Unmarshal(bytes.TrimPrefix(edited.Payload, []byte(textenc.BOM)), new(json.RawMessage)); err != nil {
 		return invalid("the payload is not JSON: %v; correct it, or change the content type", err)
 	}
 	return nil

@@ -26,3 +26,10 @@ func EncodeAttribute(value string) string {
 }
 
 func plain(r rune) bool { return r > ' ' && r < 0x7f && r != '"' && r != '%' }
+
+// DeclaresJSON reports whether an event's data is a JSON value under this datacontenttype, which is JSON by default.
+func DeclaresJSON(contentType string) bool {
+	media, _, _ := strings.Cut(contentType, ";")
+	media = strings.ToLower(strings.TrimSpace(media))
+	return media == "" || strings.HasSuffix(media, "/json") || strings.HasSuffix(media, "+json")
+}
