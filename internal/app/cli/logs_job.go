@@ -32,7 +32,7 @@ type jobLines struct {
 	// workers have had the job, in that order. If complete is set, no other worker has.
 	workers  []string
 	complete bool
-	// since, unless it is zero, precedes the job's first line.
+	// since, unless it is zero, precedes the job's first line by the producer's clock.
 	since time.Time
 	// stored has the attempts whose stored log has not been printed. missing says why the job has none.
 	stored  []client.Attempt
@@ -78,9 +78,6 @@ func linesOf(job client.Job) jobLines {
 		lines.since = job.History[0].StartedAt
 	}
 	lines.workers = slices.DeleteFunc(append(lines.workers, job.Worker), func(name string) bool { return name == "" })
-	if !lines.since.IsZero() {
-		lines.since = lines.since.Add(-clockSkew)
-	}
 	return lines
 }
 

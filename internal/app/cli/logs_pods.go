@@ -219,7 +219,7 @@ func (p *podLogs) print(ctx context.Context, logs []containerLog) (err error) {
 	if p.since > 0 {
 		options.SinceSeconds = ptr.To(int64(math.Ceil(p.since.Seconds())))
 	} else if !p.job.since.IsZero() {
-		options.SinceTime = &metav1.Time{Time: p.job.since}
+		options.SinceTime = &metav1.Time{Time: p.job.since.Add(-clockSkew)}
 	}
 	if p.follow {
 		return p.followAll(ctx, logs, options)

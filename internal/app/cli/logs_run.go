@@ -37,7 +37,8 @@ func (f *logsFlags) printRunLog(cmd *cobra.Command, flow string, pools []client.
 	log := &rotatingLog{path: current}
 	log.unread, _ = os.ReadFile(older) // a young run has none
 	defer func() { _ = log.file.Close() }()
-	if f.job.mayPredate(older) {
+	// A job that began before the last rotation can have had lines in the file that the rotation deleted.
+	if info, err := os.Stat(older); err == nil && !f.job.since.IsZero() && f.job.since.Before(info.ModTime()) {
 		f.notef(cmd, "The run's output has rotated since this job began, so its first lines may be gone. See workpulling jobs get for stored logs.")
 	}
 	found := false
@@ -76,14 +77,6 @@ func (f *logsFlags) printRunLog(cmd *cobra.Command, flow string, pools []client.
 		f.notef(cmd, "%s", f.job.storedOutput(flow))
 	}
 	return err
-}
-
-// mayPredate reports whether the job began before the older file of the output ended. Its lines
-// can then have been in the file before that one, which is deleted.
-func (j jobLines) mayPredate(older string) bool {
-	info, err := os.Stat(older)
-	start := j.since.Add(clockSkew) // a run has only one clock
-	return err == nil && !j.since.IsZero() && start.Before(info.ModTime())
 }
 
 // rotatingLog follows a file that may be replaced, or missing between two runs.
