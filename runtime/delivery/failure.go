@@ -35,6 +35,8 @@ type failureHistory struct {
 	backoff *protocol.Backoff
 	// notBefore is the earliest retry of a spared job.
 	notBefore Now
+	// heldBackUntil is when a suspect that no worker has accepted is placed again.
+	heldBackUntil Now
 }
 
 // Failures returns how often the job has failed, or 0 while no failure is known to be its own.

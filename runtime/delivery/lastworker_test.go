@@ -47,6 +47,19 @@ func TestSuspectStaysOffTheLastSoundWorker(t *testing.T) {
 	}
 }
 
+func TestEachHeldBackSuspectSaysSo(t *testing.T) {
+	w := newWorld(t, nil)
+	a := w.worker("a", concurrency(2))
+	w.submit(w.producer(2), "bad", 2)
+	w.worker("b", concurrency(2))
+	a.crashApp()
+	w.advance(restartLimit - time.Minute)
+	for _, id := range []string{"bad1", "bad2"} {
+		listed, _ := w.ctl.Describe(w.job(id).Ref())
+		w.same(id, listed.BlockedBy, blockedByCrash)
+	}
+}
+
 func TestWorkerIsNotSoundBeforeItNoticesACrash(t *testing.T) {
 	w := newWorld(t, nil)
 	a := w.worker("a", nil)

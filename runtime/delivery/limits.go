@@ -27,6 +27,7 @@ const (
 	blockedByRecovery    = "workers that may still run jobs from before a restart"
 	blockedByOwnership   = "the producer's unconfirmed ownership of the queue"
 	blockedByExpiry      = "its expiry, which is being stored"
+	blockedByCrash       = "a worker that can be spared, because the job may crash it"
 )
 
 // limitReached names the limit of the flow that lets no job start now, or is empty.

@@ -41,7 +41,7 @@ type JobFilter struct {
 type ListedJob struct {
 	StoreSeq int64
 	Phase    JobPhase
-	// BlockedBy says in a few words what holds a blocked job back.
+	// BlockedBy says in a few words what holds a blocked job back, or a scheduled one besides its time.
 	BlockedBy string
 	// NotBefore is when a scheduled job is due.
 	NotBefore time.Time
@@ -136,6 +136,9 @@ func (c *Controller) describe(j *job) ListedJob {
 		if listed.Worker = j.binding.worker.PodName; j.workerSeq > j.binding.started {
 			listed.Phase = JobRunnable
 		}
+	}
+	if listed.Phase == JobScheduled && j.history != nil && c.now < j.history.heldBackUntil {
+		listed.BlockedBy = blockedByCrash
 	}
 	if j.Postponed && listed.Phase != JobRunning {
 		listed.DelayReason = j.reason

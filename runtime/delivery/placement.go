@@ -79,8 +79,11 @@ func (d *dispatcher) postponeUnplaced(now Now, j *job) {
 // notePostponed keeps an example of each reason for which a job waits for another worker.
 func (d *dispatcher) notePostponed(j *job, due Now) {
 	d.breakers.policy.Postponed(&j.history.Job, due)
-	if j.isSuspect() && d.waitingSuspect() == "" {
-		d.postponedSuspect = j.history.last
+	if j.isSuspect() {
+		j.history.heldBackUntil = due
+		if d.waitingSuspect() == "" {
+			d.postponedSuspect = j.history.last
+		}
 	}
 	if id, _ := d.lastAttemptJob(); id == "" {
 		d.postponedLast = j.history.last

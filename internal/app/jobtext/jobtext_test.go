@@ -31,7 +31,6 @@ func TestWaitsForNamesTheCause(t *testing.T) {
 		return client.Status{Live: &client.Live{Workers: []client.Worker{w}}}
 	}
 	runnable := client.Job{Phase: "runnable"}
-	heldBack := client.Status{OtherProblems: []client.Diagnosis{{Reason: "JobHeldBack", Job: "suspect"}}}
 	appDown := with(client.Worker{Connected: true, Slots: 2})
 	appDown.Diagnosis.Health = client.HealthError
 	unknownTask := []client.Attempt{{Outcome: "delayed", Reason: "no task sned"}}
@@ -43,8 +42,7 @@ func TestWaitsForNamesTheCause(t *testing.T) {
 		"back-off":                        {job: client.Job{Phase: "scheduled", Attempts: 1}},
 		"handler asked":                   {job: client.Job{Phase: "scheduled", Attempts: 1, History: []client.Attempt{{Outcome: "delayed"}}}},
 		"asked for: no task sned":         {job: client.Job{Phase: "scheduled", History: unknownTask}},
-		"a spare worker. ":                {client.Job{ID: "suspect", Phase: "scheduled", Attempts: 1}, heldBack},
-		"spare worker if it was":          {client.Job{ID: "other", Phase: "scheduled", Attempts: 1}, heldBack},
+		"can be spared":                   {job: client.Job{Phase: "scheduled", Attempts: 1, BlockedBy: "a worker that can be spared"}},
 		"a worker that takes jobs. ":      {runnable, appDown},
 		"its key":                         {job: client.Job{Phase: "blocked", BlockedBy: "other jobs of its key"}},
 		"end of a pause":                  {runnable, client.Status{Diagnosis: client.Diagnosis{Health: client.HealthError, Reason: "RevisionPaused"}}},

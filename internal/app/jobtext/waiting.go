@@ -12,8 +12,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-const backOff = "the end of its back-off after a failure"
-
 // Waits reports whether a job is unfinished and does not run.
 func Waits(job client.Job) bool { return job.State == queue.StatusStored && job.Phase != "running" }
 
@@ -21,8 +19,6 @@ func Waits(job client.Job) bool { return job.State == queue.StatusStored && job.
 func WaitsFor(job client.Job, flow client.Status) string {
 	const suspension = "the suspended flow to be resumed"
 	suspended := flow.State == runtimeconfig.StateSuspended
-	problems := append([]client.Diagnosis{flow.Diagnosis}, flow.OtherProblems...)
-	heldBack := slices.IndexFunc(problems, func(d client.Diagnosis) bool { return d.Reason == v1alpha1.ReasonJobHeldBack })
 	switch own := ownCause(job); {
 	case !Waits(job):
 		return ""
@@ -30,16 +26,12 @@ func WaitsFor(job client.Job, flow client.Status) string {
 		return suspension + ", and for " + own
 	case suspended:
 		return suspension
-	case heldBack >= 0 && problems[heldBack].Job == job.ID: // it keeps being postponed, which looks like a back-off
-		return "a spare worker. " + problems[heldBack].String()
-	case heldBack >= 0 && own == backOff: // status names only one of the jobs that are held back
-		return own + ", and for a spare worker if it was running when its worker crashed"
 	case own != "" && flow.Live != nil && len(flow.Live.Workers) == 0:
 		return own + ", and for " + workersCause(flow)
 	case own != "":
 		return own
 	}
-	for _, d := range problems {
+	for _, d := range append([]client.Diagnosis{flow.Diagnosis}, flow.OtherProblems...) {
 		if d.Reason == v1alpha1.ReasonRevisionPaused && d.Health == client.HealthError {
 			return "the end of a pause. " + d.String()
 		}
@@ -53,12 +45,12 @@ func WaitsFor(job client.Job, flow client.Status) string {
 // ownCause returns what would hold the job even if a slot were free.
 func ownCause(job client.Job) string {
 	switch n := len(job.History); {
-	case job.Phase != "scheduled":
+	case job.Phase != "scheduled" || job.BlockedBy != "":
 		return job.BlockedBy
 	case n > 0 && job.History[n-1].Outcome == "delayed":
 		return strings.TrimSuffix("the end of a delay that its handler asked for: "+Failure(job.History[n-1].Reason), ": ")
 	case job.Attempts > 0 || job.LastFailure.Reason != "":
-		return backOff
+		return "the end of its back-off after a failure"
 	}
 	return "its start time"
 }
