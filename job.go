@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -74,25 +75,11 @@ func (o JobOptions) addTo(headers map[string]string) map[string]string {
 			all[key] = value
 		}
 	}
-	set(protocol.HeaderNotBefore, timeText(o.NotBefore))
-	set(protocol.HeaderDelay, durationText(o.Delay))
+	set(protocol.HeaderNotBefore, timetext.FormatTime(o.NotBefore))
+	set(protocol.HeaderDelay, timetext.FormatDuration(o.Delay))
 	// If both are set, the producer refuses the joined text and names the option.
-	set(protocol.HeaderExpires, timeText(o.Expires)+durationText(o.ExpiresIn))
+	set(protocol.HeaderExpires, timetext.FormatTime(o.Expires)+timetext.FormatDuration(o.ExpiresIn))
 	set(protocol.HeaderPriority, string(o.Priority))
 	set(protocol.HeaderKey, o.Key)
 	return all
-}
-
-func timeText(at time.Time) string {
-	if at.IsZero() {
-		return ""
-	}
-	return at.UTC().Format(time.RFC3339Nano)
-}
-
-func durationText(d time.Duration) string {
-	if d == 0 {
-		return ""
-	}
-	return d.String()
 }

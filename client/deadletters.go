@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
@@ -39,19 +40,12 @@ type DeadLetterFilter struct {
 // query returns what a producer can check, which for ID, Group and Key is more than the filter matches.
 func (f DeadLetterFilter) query() url.Values {
 	shared, _, _ := strings.Cut(f.Group, wildcard)
-	query := queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timeText(f.From), "to", timeText(f.To))
+	query := queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timetext.FormatTime(f.From), "to", timetext.FormatTime(f.To))
 	if f.Type != "" {
 		query.Set("type", f.Type)
 		query.Set("all", "false") // older producers ignore type, but refuse this value
 	}
 	return query
-}
-
-func timeText(at time.Time) string {
-	if at.IsZero() {
-		return ""
-	}
-	return at.UTC().Format(time.RFC3339Nano)
 }
 
 // DeadLetterGroup counts the dead letters whose reasons differ only in numbers and ids. A status, such

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
@@ -41,7 +42,7 @@ type JobFilter struct {
 }
 
 func (f JobFilter) query() url.Values {
-	return queryOf("state", jobjson.CanonicalState(f.State), "key", f.Key, "id", f.IDPrefix, "type", f.Type, "since", timeText(f.Since))
+	return queryOf("state", jobjson.CanonicalState(f.State), "key", f.Key, "id", f.IDPrefix, "type", f.Type, "since", timetext.FormatTime(f.Since))
 }
 
 // Cancellation counts the jobs of a request to cancel.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
@@ -173,8 +174,8 @@ func newLine(index int, source, eventType string, job Submission) *line {
 		l.receipt.Error = errorf(ErrInvalid, "a job cannot expire both at a time and after a duration")
 	default:
 		options := eventOptions{
-			NotBefore: timeText(job.NotBefore), Delay: durationText(job.Delay), Priority: job.Priority, Key: job.Key,
-			Expires: cmp.Or(timeText(job.Expires), durationText(job.ExpiresIn)),
+			NotBefore: timetext.FormatTime(job.NotBefore), Delay: timetext.FormatDuration(job.Delay), Priority: job.Priority, Key: job.Key,
+			Expires: cmp.Or(timetext.FormatTime(job.Expires), timetext.FormatDuration(job.ExpiresIn)),
 		}
 		eventType = cmp.Or(eventType, jobjson.DefaultType)
 		l.raw, _ = json.Marshal(event{"1.0", eventType, source, job.ID, job.ContentType, job.Payload, options}) // strings cannot fail
@@ -185,11 +186,4 @@ func newLine(index int, source, eventType string, job Submission) *line {
 	}
 	l.answered = l.receipt.Error != nil
 	return l
-}
-
-func durationText(d time.Duration) string {
-	if d == 0 {
-		return ""
-	}
-	return d.String()
 }

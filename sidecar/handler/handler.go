@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -229,8 +230,5 @@ const attributeExpires = protocol.HeaderCloudEvent + "workpullingexpires"
 // expiryOf returns the value of protocol.HeaderExpires that the app is told, or "". It also replaces
 // attributeExpires, because a flow refuses headers that are passed on to it if the two differ.
 func expiryOf(d *protocol.Delivery) string {
-	if d.Expires.IsZero() {
-		return ""
-	}
-	return d.Expires.UTC().Format(time.RFC3339Nano)
+	return timetext.FormatTime(d.Expires)
 }

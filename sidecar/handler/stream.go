@@ -30,9 +30,8 @@ type stream struct {
 	finished []finishedAttempt
 
 	limit     int  // of deliveries; 0 for none
-	greeted   bool // the app has said hello
 	canCancel bool // it confirms a cancelled delivery only if the job is done
-	welcomed  bool // and was answered
+	welcomed  bool // the app's hello was answered
 	retired   bool // takes no more deliveries
 	over      bool
 	end       error // how it ends, once retired and empty

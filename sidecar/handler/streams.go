@@ -361,7 +361,6 @@ func (s *Streams) greet(st *stream, hello *appv1.Hello) error {
 	if st.over {
 		return status.Error(codes.Canceled, "the stream ended before its hello was read")
 	}
-	st.greeted = true
 	st.canCancel = protocol.CapabilitiesOf(hello.GetCapabilities()).Has(protocol.CanCancel)
 	st.wantsNotices = slices.Contains(hello.GetCapabilities(), drainnotice.Capability)
 	st.limit = int(min(hello.GetMaxDeliveries(), protocol.MaxFlowControlWindow))

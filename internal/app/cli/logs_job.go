@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/shell"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -86,13 +86,7 @@ func linesOf(job client.Job) jobLines {
 // writes a space for what is not printable.
 func linePattern(scope, id string) *regexp.Regexp {
 	id = strings.ToValidUTF8(id, "\ufffd")
-	printable := strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, id)
-	return regexp.MustCompile(`\[job ` + scope + regexp.QuoteMeta(id) + `\] |^\[` + scope + regexp.QuoteMeta(printable) + `\] `)
+	return regexp.MustCompile(`\[job ` + scope + regexp.QuoteMeta(id) + `\] |^\[` + scope + regexp.QuoteMeta(textenc.Printable(id)) + `\] `)
 }
 
 // has takes a line as the app wrote it.

@@ -3,10 +3,9 @@ package standalone
 import (
 	"cmp"
 	"fmt"
-	"strings"
-	"unicode"
 
 	"github.com/workpulling/workpulling/internal/app/jobtext"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/runtime/delivery"
 )
 
@@ -25,15 +24,5 @@ func (s *Screen) jobFailed(flow string, f delivery.Failure, suppressed int) {
 	if suppressed > 0 {
 		text += fmt.Sprintf(" (%d earlier failures not shown)", suppressed)
 	}
-	s.warn("%s", printable(text))
-}
-
-// printable keeps text from an app or a submitter on one line and out of control of the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
+	s.warn("%s", textenc.Printable(text))
 }

@@ -15,6 +15,7 @@ import (
 	sourceapp "github.com/workpulling/workpulling/internal/app/source"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/internal/base/atomicfile"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -122,7 +123,7 @@ func (r *run) newJobSource(s manifest.Source) (*jobsource.Loop, error) {
 // keepConsumer records a source's consumer for later runs, as status.consumer does in a cluster.
 func (r *run) keepConsumer(source, file string, c jobsource.Consumer) {
 	if c.Created {
-		r.Screen.say("Source %s %s", source, printable(flowstate.ConsumerCreated(c.Name, c.Pending)))
+		r.Screen.say("Source %s %s", source, textenc.Printable(flowstate.ConsumerCreated(c.Name, c.Pending)))
 	}
 	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), atomicfile.Write(file, []byte(c.Name+"\n"), 0o600)); err != nil {
 		r.Screen.warn("source %s: a later run cannot tell whether its consumer was lost: %v", source, err)
@@ -185,6 +186,6 @@ func (s SourceStatus) String() string {
 		depth = fmt.Sprintf("%d waiting", *s.Depth)
 	}
 	text := fmt.Sprintf("source %s: %s, %s%s: %s", s.Name, s.Reason, depth,
-		nonZero("%d set aside", s.SetAside)+nonZero("%d skipped as repeats", int64(s.SkippedRepeats)), printable(s.trouble()))
+		nonZero("%d set aside", s.SetAside)+nonZero("%d skipped as repeats", int64(s.SkippedRepeats)), textenc.Printable(s.trouble()))
 	return strings.TrimSuffix(text, ": ")
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/scaling/replacement"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -152,7 +153,7 @@ func (r *run) brokenReasons(ctx context.Context, pool *poolPlan) map[string]stri
 		stats, _ := r.producers[flow].Stats(ctx) // a producer without statistics has no workers
 		for _, b := range stats.Bindings {
 			if b.BrokenReason != "" {
-				reasons[b.Worker.PodUID] = printable(protocol.WithoutResponse(b.BrokenReason))
+				reasons[b.Worker.PodUID] = textenc.Printable(protocol.WithoutResponse(b.BrokenReason))
 			}
 		}
 	}

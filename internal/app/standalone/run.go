@@ -12,6 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	jobsource "github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -216,7 +217,7 @@ func (r *run) conclude(cause error, left []Status) error {
 			letters += s.SetAside
 		}
 		if status.State == stateFailed && errors.Is(cause, errDone) {
-			cause = fmt.Errorf("%s: %s", status.Flow, printable(status.Message))
+			cause = fmt.Errorf("%s: %s", status.Flow, textenc.Printable(status.Message))
 		}
 	}
 	if stored > 0 {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 // Screen shows a run to a person, and to a program if one listens.
@@ -142,7 +143,7 @@ func (s *Screen) printNotices(status Status) {
 	}
 	for _, p := range status.notices {
 		if status.Time.Sub(s.noticed[status.Flow+"/"+p.Reason]) > time.Minute {
-			s.write(s.erase() + "Flow " + status.Flow + ": " + printable(p.Message()) + "\n" + s.draw())
+			s.write(s.erase() + "Flow " + status.Flow + ": " + textenc.Printable(p.Message()) + "\n" + s.draw())
 		}
 	}
 	for _, p := range status.notices { // afterwards, because two problems can share a reason
@@ -203,7 +204,7 @@ func line(s Status) string {
 	if s.Counted {
 		text += ", " + counts(s)
 	}
-	parts := []string{text, printable(cmp.Or(s.Message, s.loadProgress)), printable(s.Stall), printable(s.CallbackFailure)}
+	parts := []string{text, textenc.Printable(cmp.Or(s.Message, s.loadProgress)), textenc.Printable(s.Stall), textenc.Printable(s.CallbackFailure)}
 	for _, source := range s.Sources {
 		parts = append(parts, source.String())
 	}

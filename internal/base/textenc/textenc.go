@@ -1,5 +1,5 @@
 // Package textenc reads text in the encodings that editors and shells save it in: UTF-8 with or
-// without a byte order mark, and UTF-16 with one.
+// without a byte order mark, and UTF-16 with one. It also makes text safe to quote in a message.
 package textenc
 
 import (

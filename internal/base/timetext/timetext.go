@@ -1,4 +1,4 @@
-// Package timetext reads durations and times as people type them.
+// Package timetext reads durations and times as people type them, and writes them for requests.
 package timetext
 
 import (
@@ -58,4 +58,20 @@ func Age(text string, now time.Time) (time.Duration, error) {
 		return 0, errAge
 	}
 	return age, nil
+}
+
+// FormatTime writes RFC 3339 in UTC, or "" for the zero time.
+func FormatTime(at time.Time) string {
+	if at.IsZero() {
+		return ""
+	}
+	return at.UTC().Format(time.RFC3339Nano)
+}
+
+// FormatDuration writes what time.ParseDuration reads, or "" for 0.
+func FormatDuration(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return d.String()
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
@@ -46,14 +47,14 @@ func stopGrace(d *appv1.Delivery) time.Duration {
 
 // execute runs the command for one delivery.
 func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, environ []string) *appv1.Outcome {
-	prefix := "[" + printable(d.GetMessageId()) + "]"
+	prefix := "[" + textenc.Printable(d.GetMessageId()) + "]"
 	logf := func(format string, args ...any) {
-		l.log.Printf("%s launcher: attempt %d: %s", prefix, d.GetAttempt(), printable(fmt.Sprintf(format, args...)))
+		l.log.Printf("%s launcher: attempt %d: %s", prefix, d.GetAttempt(), textenc.Printable(fmt.Sprintf(format, args...)))
 	}
 	outcome := &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_NACK}
 	stdin, err := openInput(filepath.Dir(l.Socket), d.GetPayload())
 	if err != nil {
-		outcome.Reason = "the payload cannot be stored for standard input: " + printable(err.Error())
+		outcome.Reason = "the payload cannot be stored for standard input: " + textenc.Printable(err.Error())
 		logf("%s", outcome.Reason)
 		return outcome
 	}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"unicode"
 
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
@@ -91,7 +91,7 @@ func (e *errorLog) flush() {
 // lastLine returns the start of the last line that is not blank.
 func (e *errorLog) lastLine() string {
 	text := strings.TrimSpace(string(e.tail))
-	return fmt.Sprintf("%.*s", maxReasonRunes, printable(text[strings.LastIndexAny(text, "\r\n")+1:]))
+	return fmt.Sprintf("%.*s", maxReasonRunes, textenc.Printable(text[strings.LastIndexAny(text, "\r\n")+1:]))
 }
 
 // fill puts the end of standard error into a failure.
@@ -99,14 +99,4 @@ func (e *errorLog) fill(outcome *appv1.Outcome) {
 	if e.size > 0 {
 		outcome.Output, outcome.OutputSize, outcome.OutputContentType = e.tail, e.size, plainText
 	}
-}
-
-// printable returns text as valid UTF-8, with a space for each control character.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
 }

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"strings"
 	"syscall"
+
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 // maxInterpreterLine is how much of a script Linux reads to find its interpreter.
@@ -61,7 +63,7 @@ func startFailure(program string, err error) string {
 	case errors.Is(err, syscall.ENOEXEC):
 		problem = "is neither a binary for this machine nor a script that starts with #!"
 	default:
-		problem = "cannot be started: " + printable(err.Error())
+		problem = "cannot be started: " + textenc.Printable(err.Error())
 	}
 	return fmt.Sprintf("the program %q %s", program, problem)
 }
