@@ -375,14 +375,16 @@ func (o observation) noWorkers() Diagnosis {
 		return finding(health, v1alpha1.ReasonPoolsAtZero, waiting+"pool "+pool+" has 0 replicas",
 			"add workers with "+o.either(o.command("kubectl scale workerpool "+pool+" --replicas=1"), "`--replicas "+pool+"=1`"))
 	case counts.Runnable > 0:
-		return finding(HealthWarning, v1alpha1.ReasonAsleep, waiting+"the pools are scaled to zero", "wait for a worker to start")
+		return finding(HealthWarning, v1alpha1.ReasonAsleep, waiting+"the pools are scaled to zero",
+			"wait for a worker to start, and if KEDA starts none, use Workpulling's trigger instead of the broker's")
 	}
 	return Diagnosis{}
 }
 
 // wakes reports whether a pool without replicas gets one when a job waits.
 func wakes(pool *v1alpha1.WorkerPool) bool {
-	return meta.IsStatusConditionTrue(pool.Status.Conditions, v1alpha1.ConditionScalingActive)
+	scaling := ptr.Deref(meta.FindStatusCondition(pool.Status.Conditions, v1alpha1.ConditionScalingActive), metav1.Condition{})
+	return scaling.Status == metav1.ConditionTrue || pool.HasAutoscaling() && scaling.Reason == v1alpha1.ReasonAutoscalerAmbiguous
 }
 
 // producerUnreachable keeps conditions that may be stale from passing for a healthy flow.

@@ -220,6 +220,17 @@ var diagnoses = map[string]struct {
 		},
 		"Warning AutoscalerAmbiguous: Pool p needs attention: HorizontalPodAutoscaler h targets the pool; remove one of them.",
 	},
+	"asleep with two autoscalers": {
+		func(o *observation) {
+			o.sleep()
+			o.pools[0].Spec.Autoscaling = v1alpha1.AutoscalingSpec{MaxReplicas: 3}
+			o.pools[0].Status.Conditions[0] = metav1.Condition{
+				Type: v1alpha1.ConditionScalingActive, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonAutoscalerAmbiguous,
+				Message: "ScaledObject s targets the pool; remove one of them",
+			}
+		},
+		"Warning AutoscalerAmbiguous: Pool p needs attention: ScaledObject s targets the pool; remove one of them.",
+	},
 	"small-backlog.yaml": {
 		func(o *observation) { o.scaleToZero(); o.report.Counts.Runnable, o.report.BacklogFull = 5, true },
 		"Error PoolsAtZero: 5 jobs wait in a full backlog, but pool p has 0 replicas; add workers with `kubectl scale workerpool p --replicas=1 -n shop`. Also BacklogFull.",
@@ -233,7 +244,7 @@ var diagnoses = map[string]struct {
 	},
 	"waking": {
 		func(o *observation) { o.sleep(); o.report.Counts.Runnable = 1 },
-		"Warning Asleep: 1 job waits, but the pools are scaled to zero; wait for a worker to start.",
+		"Warning Asleep: 1 job waits, but the pools are scaled to zero; wait for a worker to start, and if KEDA starts none, use Workpulling's trigger instead of the broker's.",
 	},
 	"asleep while the operator starts": {
 		func(o *observation) {

@@ -54,7 +54,10 @@ func poolOfAutoscaler(_ context.Context, o client.Object) []reconcile.Request {
 	return []reconcile.Request{{NamespacedName: client.ObjectKey{Namespace: o.GetNamespace(), Name: target.Name}}}
 }
 
-func ownedByKEDA(autoscaler *autoscalingv2.HorizontalPodAutoscaler) bool {
-	owner := metav1.GetControllerOf(autoscaler)
-	return owner != nil && owner.Kind == "ScaledObject"
+// scaledObjectOf returns the name of the ScaledObject from which KEDA has made the autoscaler, or "".
+func scaledObjectOf(autoscaler *autoscalingv2.HorizontalPodAutoscaler) string {
+	if owner := metav1.GetControllerOf(autoscaler); owner != nil && owner.Kind == "ScaledObject" {
+		return owner.Name
+	}
+	return ""
 }

@@ -427,15 +427,17 @@ func (o *observation) scalingActive() conditions.Condition {
 			"several HorizontalPodAutoscalers target the pool: "+strings.Join(names, ", "), "remove all but one"))
 	}
 	autoscaler := o.autoscalers[0]
-	if o.pool.HasAutoscaling() {
-		return otherAutoscaler("HorizontalPodAutoscaler " + autoscaler.Name).Condition
-	}
+	scaledObject := scaledObjectOf(&autoscaler)
 	switch hpa := summarizeHPA(&autoscaler); {
+	case o.pool.HasAutoscaling() && scaledObject != "": // KEDA would make a removed HPA again
+		return otherAutoscaler("ScaledObject " + scaledObject).Condition
+	case o.pool.HasAutoscaling():
+		return otherAutoscaler("HorizontalPodAutoscaler " + autoscaler.Name).Condition
 	case !hpa.inactive:
 	case own.Type != "":
 		own.Message += "; HorizontalPodAutoscaler " + autoscaler.Name + " goes on from one worker"
 		return own
-	case hpa.reason == scalingDisabled && (o.snapshot.desired() > 0 || ownedByKEDA(&autoscaler)):
+	case hpa.reason == scalingDisabled && (o.snapshot.desired() > 0 || scaledObject != ""):
 		// The HPA has not synced since the pool woke, or KEDA scales it from zero.
 	default:
 		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonAutoscalerFailing,

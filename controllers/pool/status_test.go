@@ -173,7 +173,7 @@ func TestConditions(t *testing.T) {
 			snapshot: snapshotOf(1, make1("a")), change: disabled(), want: map[string]string{"ScalingActive": "True/AutoscalerActive"},
 		},
 		"KEDA's autoscaler at zero": {
-			snapshot: snapshotOf(0), change: disabled(metav1.OwnerReference{Kind: "ScaledObject", Controller: new(true)}),
+			snapshot: snapshotOf(0), change: disabled(metav1.OwnerReference{Kind: "ScaledObject", Name: "s", Controller: new(true)}),
 			want: map[string]string{"ScalingActive": "True/AutoscalerActive"},
 		},
 		"two autoscalers": {
@@ -415,5 +415,15 @@ func TestOneMissingFlowIsAWarning(t *testing.T) {
 	got := flowstate.OfPool(&status)
 	if len(got) != 1 || got[0].Reason != v1alpha1.ReasonFlowNotFound || got[0].Severity != v1alpha1.SeverityWarning {
 		t.Errorf("problems: %+v", got)
+	}
+}
+
+func TestAConflictWithKEDANamesItsScaledObject(t *testing.T) {
+	o := observed(snapshotOf(0))
+	o.pool.Spec.Autoscaling.MaxReplicas = 3
+	o.autoscalers = make([]autoscalingv2.HorizontalPodAutoscaler, 1)
+	o.autoscalers[0].OwnerReferences = []metav1.OwnerReference{{Kind: "ScaledObject", Name: "s", Controller: new(true)}}
+	if got := o.scalingActive().Message; !strings.HasPrefix(got, "ScaledObject s targets the pool") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -104,7 +104,8 @@ func (f Flow) waitingSuspect(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonJobHeldBack,
 		fmt.Sprintf("job %q was running when its worker crashed or asked to be replaced, and is held back until a worker can be spared", s.GetWaitingSuspect()),
-		"add a worker, cancel the job, or start it with "+f.jobCommand("retry", s.GetWaitingSuspect())+" once a worker runs no other such job").
+		"add a worker (with autoscaling, raise minReplicas), cancel the job, or start it with "+
+			f.jobCommand("retry", s.GetWaitingSuspect())+" once a worker runs no other such job").
 		about(Subject{Job: s.GetWaitingSuspect()})
 }
 

@@ -25,7 +25,7 @@ func unschedulable(pod *corev1.Pod) flowstate.Problem {
 			"check the controller that removes the gate, such as Kueue and its quota")
 	}
 	if c := condition(pod, corev1.PodScheduled); c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable {
-		return flowstate.New(v1alpha1.ReasonUnschedulable, fmt.Sprintf("pod %s fits on no node: %s", pod.Name, c.Message),
+		return flowstate.New(v1alpha1.ReasonUnschedulable, fmt.Sprintf("pod %s fits on no node: %s", pod.Name, strings.TrimSuffix(c.Message, ".")),
 			"add a node, or lower the pod's requests and constraints")
 	}
 	return flowstate.Problem{}

@@ -38,7 +38,7 @@ func TestWhyAPodHasNoNode(t *testing.T) {
 			want: "PodConfigInvalid: pod p is not scheduled, because it lacks ResourceClaim shared",
 		},
 		"no device": {
-			corev1.PodSpec{ResourceClaims: template}, unscheduled(corev1.PodReasonUnschedulable, "cannot allocate all claims"),
+			corev1.PodSpec{ResourceClaims: template}, unscheduled(corev1.PodReasonUnschedulable, "cannot allocate all claims."),
 			"Unschedulable: pod p fits on no node: cannot allocate all claims",
 		},
 		"scheduled": {spec: corev1.PodSpec{ResourceClaims: template, NodeName: "n"}},
