@@ -52,6 +52,7 @@ var (
 )
 
 // BackPressureError says that the flow has no room for another job now. As with ErrSuspended, this call stored nothing.
+// A Client also gets it from a suspended flow, because that grants no credit either.
 type BackPressureError struct {
 	// RetryAfter is when to try again.
 	RetryAfter time.Duration
@@ -63,7 +64,7 @@ func (e *BackPressureError) Error() string {
 	if e.Key != "" {
 		return fmt.Sprintf("workpulling: the key %q has too many unfinished jobs, retry after %s", e.Key, e.RetryAfter)
 	}
-	return fmt.Sprintf("workpulling: the flow is full, retry after %s", e.RetryAfter)
+	return fmt.Sprintf("workpulling: the flow is full or suspended, retry after %s", e.RetryAfter)
 }
 
 // batchLimitError is ErrBatchLimit with the limit.

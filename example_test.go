@@ -184,7 +184,7 @@ func ExampleBackPressureError() {
 
 	stop()
 	running.Wait()
-	// Output: workpulling: the flow is full, retry after 1s
+	// Output: workpulling: the flow is full or suspended, retry after 1s
 }
 
 // A job with the attributes of a CloudEvent.
