@@ -76,7 +76,7 @@ func TestJobsThatAreBeingRetriedAreListed(t *testing.T) {
 
 func TestJobsThatFailInAPauseAreBeingRetriedToo(t *testing.T) {
 	s := startSteeredSpec(t, "redelivery: {maxAttempts: 100}")
-	s.prints("submit jobs --lines "+s.file("rows", strings.Repeat("worse\n", 20)), 0)
+	s.prints("submit jobs --lines "+s.file("rows", strings.Repeat("worse\n", 100)), 0)
 	s.Eventually(func() ([]client.Job, error) {
 		page, err := s.flow.Jobs(t.Context(), client.JobFilter{State: "retrying"}, 0, 0)
 		return page.Items, err
