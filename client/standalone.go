@@ -47,7 +47,7 @@ func (s *standalone) send(flow string, _ access.Role, request *http.Request) (*h
 	case errors.Is(err, fs.ErrPermission):
 		return nil, errorf(ErrForbidden, "only the owner of %s can reach its run: %v", s.dir, err)
 	case dial != nil && dial.Op == "dial":
-		e := errorf(ErrUnavailable, "no run is active in %s (%v); start one with workpulling run, or correct --data", s.dir, dial.Err)
+		e := errorf(ErrUnavailable, "no run is active in %s (%v); start one with workpulling run (--replicas POOL=0 runs no jobs), or correct --data", s.dir, dial.Err)
 		e.noRun = true
 		return nil, e
 	}

@@ -44,7 +44,7 @@ func (f *logsFlags) printRunLog(cmd *cobra.Command, flow string, pools []client.
 	found := false
 	for tail := f.tail; ; tail = -1 {
 		text, err := log.read()
-		if err != nil {
+		if err != nil && (f.jobID == "" || !errors.Is(err, os.ErrNotExist)) { // a job can have stored logs
 			return err
 		}
 		var lines []string

@@ -96,6 +96,14 @@ func TestLogsOfOneJobInARun(t *testing.T) {
 	s.until("logs jobs --job order-1", `^(\[echoes-0\] .*\n)+$`)
 }
 
+func TestStoredLogsOutlastTheOutputOfARun(t *testing.T) {
+	s := startSteeredSpec(t, "history: {logs: Enabled}")
+	s.prints("submit jobs --batch-id b --wait --lines "+s.file("rows", "bad pear\n"), exitDeadLetters)
+	_, output := standalone.OutputLogs(s.data)
+	must(os.Remove(output))
+	s.prints("logs jobs --job b-1", 0, `Stored log of attempt 1`, `bad pear`)
+}
+
 // serveLogs is an API server with the pods a, b and c of pool p. The app of c has restarted.
 func serveLogs(t *testing.T) restclient.Pods {
 	var pods corev1.PodList

@@ -54,14 +54,17 @@ func LogGap(log *jobjson.Log) string {
 	return ""
 }
 
-// MissingLogs says why a job that has run has no stored log, or returns "".
+// MissingLogs says why a job that has run lacks stored logs, or returns "".
 func MissingLogs(job client.Job) string {
 	hasRun := len(job.History) > 0 || job.Attempts > 0 || job.State == queue.StatusConfirmed
+	logged := len(slices.DeleteFunc(slices.Clone(job.History), func(a client.Attempt) bool { return a.Log == nil }))
 	switch {
 	case job.Phase == "running" && job.Kept.Logs:
 		return "pending until the attempt ends; workpulling logs --job shows its lines so far"
-	case !hasRun, slices.ContainsFunc(job.History, func(a client.Attempt) bool { return a.Log != nil }):
+	case !hasRun, logged > 0 && logged == len(job.History):
 		return ""
+	case logged > 0:
+		return "missing for some attempts, which logged nothing or lost their last second in a crash"
 	case !job.Kept.Logs:
 		return "off; set the flow's spec.history.logs to Enabled"
 	case job.Kept.Withheld:
@@ -69,5 +72,5 @@ func MissingLogs(job client.Job) string {
 	case job.StoredAt.IsZero():
 		return "expired; the flow keeps them for spec.deduplicationWindowSeconds"
 	}
-	return "none; the job logged nothing, or its lines were not kept"
+	return "none; the job logged nothing, a crash lost its last second, or its lines were not kept"
 }

@@ -80,6 +80,7 @@ func TestMissingLogsHaveACause(t *testing.T) {
 		"hidden":  {Kept: jobjson.Kept{Logs: true, Withheld: true}},
 		"pending": {Kept: jobjson.Kept{Logs: true}, Phase: "running"},
 		"expired": {Kept: jobjson.Kept{Logs: true}},
+		"missing": {Kept: jobjson.Kept{Logs: true}, History: []client.Attempt{{}, {Log: &client.Log{Text: "a"}}}},
 		"none":    {Kept: jobjson.Kept{Logs: true}, StoredAt: noon},
 	} {
 		job.State = "confirmed"
