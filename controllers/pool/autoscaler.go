@@ -2,6 +2,9 @@ package pool
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
@@ -13,6 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/operator/conditions"
 )
 
 // scalingDisabled is the reason that an HPA reports while its target has no replicas.
@@ -60,4 +65,58 @@ func scaledObjectOf(autoscaler *autoscalingv2.HorizontalPodAutoscaler) string {
 		return owner.Name
 	}
 	return ""
+}
+
+// autoscalerName names the object that a user must remove. KEDA would recreate a removed HPA.
+func autoscalerName(autoscaler *autoscalingv2.HorizontalPodAutoscaler) string {
+	if name := scaledObjectOf(autoscaler); name != "" {
+		return "ScaledObject " + name
+	}
+	return "HorizontalPodAutoscaler " + autoscaler.Name
+}
+
+// scalingActive mirrors the HorizontalPodAutoscaler that targets the pool. If there is none, or it is
+// inactive at zero replicas, the condition comes from the operator's own plan.
+func (o *observation) scalingActive() conditions.Condition {
+	const kind = v1alpha1.ConditionScalingActive
+	own := o.scale.Condition
+	switch len(o.autoscalers) {
+	case 0:
+		if own.Type != "" {
+			return own
+		}
+		return conditions.False(kind, v1alpha1.ReasonNoAutoscaler, "no HorizontalPodAutoscaler targets the pool")
+	case 1:
+	default:
+		names := make([]string, 0, len(o.autoscalers))
+		for _, h := range o.autoscalers {
+			names = append(names, autoscalerName(&h))
+		}
+		slices.Sort(names)
+		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonAutoscalerAmbiguous,
+			"several autoscalers target the pool: "+strings.Join(names, ", "), "remove all but one"))
+	}
+	autoscaler := o.autoscalers[0]
+	// The HPA has not synced since the pool woke, or KEDA scales it from zero.
+	mayBeDisabled := o.snapshot.desired() > 0 || scaledObjectOf(&autoscaler) != ""
+	switch hpa := summarizeHPA(&autoscaler); {
+	case o.pool.HasAutoscaling():
+		return otherAutoscaler(autoscalerName(&autoscaler)).Condition
+	case !hpa.inactive:
+	case own.Type != "":
+		own.Message += "; HorizontalPodAutoscaler " + autoscaler.Name + " goes on from one worker"
+		return own
+	case hpa.reason == scalingDisabled && mayBeDisabled:
+	default:
+		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonAutoscalerFailing,
+			fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, hpa.reason, hpa.message),
+			fmt.Sprintf("see `kubectl describe hpa %s -n %s`", autoscaler.Name, o.pool.Namespace)))
+	}
+	if own.Reason == v1alpha1.ReasonCannotWake {
+		return own // an autoscaler that took the pool to zero sees nothing either
+	}
+	if own.Reason == v1alpha1.ReasonMetricsUnknown {
+		return conditions.True(kind, v1alpha1.ReasonAutoscalerActive, "HorizontalPodAutoscaler "+autoscaler.Name+"; "+own.Message)
+	}
+	return conditions.True(kind, v1alpha1.ReasonAutoscalerActive, "HorizontalPodAutoscaler "+autoscaler.Name)
 }

@@ -426,4 +426,8 @@ func TestAConflictWithKEDANamesItsScaledObject(t *testing.T) {
 	if got := o.scalingActive().Message; !strings.HasPrefix(got, "ScaledObject s targets the pool") {
 		t.Errorf("got %q", got)
 	}
+	o.autoscalers = append(o.autoscalers, autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Name: "h"}})
+	if got := o.scalingActive().Message; !strings.Contains(got, "HorizontalPodAutoscaler h, ScaledObject s;") {
+		t.Errorf("with a second autoscaler, got %q", got)
+	}
 }
