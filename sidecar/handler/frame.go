@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/history"
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
@@ -43,20 +44,12 @@ func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duratio
 	out.StoreSequence = d.StoreSeq
 	out.Headers = forwardedHeaders(d.Job.Headers, expiryOf(d))
 	out.Payload = d.Job.Data()
-	out.TimeoutMilliseconds = milliseconds(left)
+	out.TimeoutMilliseconds = timetext.Milliseconds(left)
 	out.Checkpoint = d.Job.Checkpoint
 	out.MaxResultBytes = uint32(d.MaxResultBytes)
 	if d.History.Logs {
 		out.MaxLogBytes = history.MaxLogBytes
 	}
-}
-
-// milliseconds rounds up, so that a short time does not become none.
-func milliseconds(d time.Duration) int64 {
-	if d <= 0 {
-		return 0
-	}
-	return int64((d-1)/time.Millisecond) + 1
 }
 
 // forwardedHeaders is headers without those that an app has no business with.

@@ -75,3 +75,11 @@ func FormatDuration(d time.Duration) string {
 	}
 	return d.String()
 }
+
+// Milliseconds rounds up, so that a short wait does not become none.
+func Milliseconds(d time.Duration) int64 {
+	if d <= 0 {
+		return 0
+	}
+	return int64((d-1)/time.Millisecond) + 1
+}

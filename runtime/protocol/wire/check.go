@@ -83,14 +83,6 @@ func duration(what string, ms int64) (time.Duration, error) {
 	return time.Duration(min(ms, maxMilliseconds)) * time.Millisecond, nil
 }
 
-// milliseconds rounds up, so that a short wait does not become none.
-func milliseconds(d time.Duration) int64 {
-	if d <= 0 {
-		return 0
-	}
-	return int64((d-1)/time.Millisecond) + 1
-}
-
 // decodeJob leaves the limits to Job.Validate, which the caller calls.
 func decodeJob(job *pb.Job) (protocol.Job, error) {
 	if job == nil {

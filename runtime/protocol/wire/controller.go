@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -64,7 +65,7 @@ func encodeDelivery(out *pb.Delivery, d *protocol.Delivery) {
 	out.LastAttempt = d.LastAttempt
 	out.KeepLog = d.History.Logs
 	out.KeepInput = d.History.Inputs
-	out.StartWithinMilliseconds, out.MaxResultBytes = milliseconds(d.StartWithin), int32(d.MaxResultBytes)
+	out.StartWithinMilliseconds, out.MaxResultBytes = timetext.Milliseconds(d.StartWithin), int32(d.MaxResultBytes)
 	out.Checkpoint, out.ExpiresUnixNanoseconds = d.Job.Checkpoint, 0
 	if !d.Expires.IsZero() {
 		out.ExpiresUnixNanoseconds = d.Expires.UnixNano()
@@ -94,13 +95,13 @@ func encodeToWorker(message protocol.ToWorker) []*pb.ControllerFrame {
 	case protocol.RegistrationAck:
 		return []*pb.ControllerFrame{{Message: &pb.ControllerFrame_RegistrationAck{RegistrationAck: &pb.RegistrationAck{
 			Session: m.Session, Nonce: m.Nonce, BindingId: m.BindingID, Secret: m.Secret, NextSeq: m.NextSeq, Window: int32(m.Window),
-			HeartbeatMilliseconds: milliseconds(m.Heartbeat), DeadlineMilliseconds: milliseconds(m.Deadline),
+			HeartbeatMilliseconds: timetext.Milliseconds(m.Heartbeat), DeadlineMilliseconds: timetext.Milliseconds(m.Deadline),
 			Epoch: m.Epoch, Queue: m.Queue, Adopted: encodeAdopted(m.Adopted), Watermark: m.Watermark,
 			Capabilities: m.Capabilities.Names(),
 		}}}}
 	case protocol.RegistrationRefused:
 		return []*pb.ControllerFrame{{Message: &pb.ControllerFrame_RegistrationRefused{RegistrationRefused: &pb.RegistrationRefused{
-			Nonce: m.Nonce, Code: string(m.Code), Reason: protocol.ClipReason(m.Reason), RetryAfterMilliseconds: milliseconds(m.RetryAfter),
+			Nonce: m.Nonce, Code: string(m.Code), Reason: protocol.ClipReason(m.Reason), RetryAfterMilliseconds: timetext.Milliseconds(m.RetryAfter),
 		}}}}
 	case protocol.HandBack:
 		return []*pb.ControllerFrame{{Message: &pb.ControllerFrame_HandBack{HandBack: &pb.HandBack{BindingId: m.BindingID, Count: int32(m.Count)}}}}
@@ -108,7 +109,7 @@ func encodeToWorker(message protocol.ToWorker) []*pb.ControllerFrame {
 		return []*pb.ControllerFrame{{Message: &pb.ControllerFrame_Heartbeat{Heartbeat: encodeHeartbeat(m)}}}
 	case protocol.BindingEnded:
 		return []*pb.ControllerFrame{{Message: &pb.ControllerFrame_Ended{Ended: &pb.BindingEnded{
-			BindingId: m.BindingID, Code: string(m.Code), Reason: protocol.ClipReason(m.Reason), RetryAfterMilliseconds: milliseconds(m.RetryAfter),
+			BindingId: m.BindingID, Code: string(m.Code), Reason: protocol.ClipReason(m.Reason), RetryAfterMilliseconds: timetext.Milliseconds(m.RetryAfter),
 		}}}}
 	case protocol.ClaimsEnded:
 		return encodeClaimsEnded(m)

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -127,7 +128,7 @@ func encodeToProducer(message protocol.ToProducer) *pb.GrantFrame {
 	case protocol.Refused:
 		return &pb.GrantFrame{Message: &pb.GrantFrame_Refused{Refused: &pb.Refused{
 			Session: m.Session, Token: m.Token, MessageId: m.MessageID, Code: string(m.Code), Reason: protocol.ClipReason(m.Reason),
-			RetryAfterMilliseconds: milliseconds(m.RetryAfter), Key: protocol.ClipReason(m.Key),
+			RetryAfterMilliseconds: timetext.Milliseconds(m.RetryAfter), Key: protocol.ClipReason(m.Key),
 		}}}
 	case protocol.DeliveryConfirmed:
 		return &pb.GrantFrame{Message: &pb.GrantFrame_DeliveryConfirmed{DeliveryConfirmed: &pb.DeliveryConfirmed{

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -89,13 +90,13 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		out := appendEmpty(&ack.Settlements)
 		out.Drained = s.Drained
 		out.WorkerSeq, out.MessageId, out.Attempt, out.Outcome = s.WorkerSeq, s.MessageID, int32(s.Attempt), pb.Outcome(s.Outcome)
-		out.Reason, out.RetryAfterMilliseconds, out.Interrupted = reason, milliseconds(s.RetryAfter), s.Interrupted
+		out.Reason, out.RetryAfterMilliseconds, out.Interrupted = reason, timetext.Milliseconds(s.RetryAfter), s.Interrupted
 		out.OutOfMemory, out.AskedReplacement, out.MaxAttempts = s.OutOfMemory, s.AskedReplacement, s.MaxAttempts
-		out.DurationMilliseconds, out.Output = milliseconds(s.Duration), encodeOutput(s.Output)
+		out.DurationMilliseconds, out.Output = timetext.Milliseconds(s.Duration), encodeOutput(s.Output)
 		out.SharedCrash = s.SharedCrash
 		out.History = encodeHistory(s.History)
 		if b := s.Backoff; b != nil {
-			out.Backoff = &pb.Backoff{InitialMilliseconds: milliseconds(b.Initial), MaxMilliseconds: milliseconds(b.Max)}
+			out.Backoff = &pb.Backoff{InitialMilliseconds: timetext.Milliseconds(b.Initial), MaxMilliseconds: timetext.Milliseconds(b.Max)}
 		}
 	}
 	return frames
