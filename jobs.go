@@ -238,7 +238,8 @@ type JobStatus struct {
 	Sequence int64
 	// Phase is empty unless State is StateStored.
 	State, Phase State
-	// BlockedBy says what holds a blocked job back, and Worker which worker has the job or has finished it.
+	// BlockedBy says what a blocked or scheduled job waits for, other than its start time.
+	// Worker says which worker has the job or has finished it.
 	BlockedBy, Worker string
 	// Attempts counts the failed attempts. Reason says why the last one failed, or why the job is a
 	// dead letter.

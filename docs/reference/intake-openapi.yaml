@@ -1304,7 +1304,7 @@ components:
         sequence: {$ref: '#/components/schemas/Sequence'}
         state: {$ref: '#/components/schemas/State'}
         phase: {$ref: '#/components/schemas/Phase'}
-        blockedBy: {type: string, description: 'What holds a blocked job back, or a scheduled one besides its time, for people.'}
+        blockedBy: {type: string, description: 'What a blocked job waits for, as text for people. A scheduled job has it too if it waits for more than its start time.'}
         type: {type: string, description: 'The CloudEvents type, unless it is dev.workpulling.job.'}
         batch: {type: string, description: 'With include=batch, the id of its batch, for the owner of that batch and for the verb browse.'}
         delayReason: {type: string, description: 'In a list, why the handler delayed a job that now waits.'}

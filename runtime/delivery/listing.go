@@ -41,7 +41,7 @@ type JobFilter struct {
 type ListedJob struct {
 	StoreSeq int64
 	Phase    JobPhase
-	// BlockedBy says in a few words what holds a blocked job back, or a scheduled one besides its time.
+	// BlockedBy says in a few words what a job waits for, other than its start time or a free slot.
 	BlockedBy string
 	// NotBefore is when a scheduled job is due.
 	NotBefore time.Time
