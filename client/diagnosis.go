@@ -383,8 +383,9 @@ func (o observation) noWorkers() Diagnosis {
 
 // wakes reports whether a pool without replicas gets one when a job waits.
 func wakes(pool *v1alpha1.WorkerPool) bool {
-	scaling := ptr.Deref(meta.FindStatusCondition(pool.Status.Conditions, v1alpha1.ConditionScalingActive), metav1.Condition{})
-	return scaling.Status == metav1.ConditionTrue || pool.HasAutoscaling() && scaling.Reason == v1alpha1.ReasonAutoscalerAmbiguous
+	inactive := condition(pool.Status.Conditions, v1alpha1.ConditionScalingActive, metav1.ConditionFalse)
+	wakesDespiteConflict := pool.HasAutoscaling() && inactive.Reason == v1alpha1.ReasonAutoscalerAmbiguous
+	return wakesDespiteConflict || meta.IsStatusConditionTrue(pool.Status.Conditions, v1alpha1.ConditionScalingActive)
 }
 
 // producerUnreachable keeps conditions that may be stale from passing for a healthy flow.

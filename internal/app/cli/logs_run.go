@@ -44,7 +44,8 @@ func (f *logsFlags) printRunLog(cmd *cobra.Command, flow string, pools []client.
 	found := false
 	for tail := f.tail; ; tail = -1 {
 		text, err := log.read()
-		if err != nil && (f.jobID == "" || !errors.Is(err, os.ErrNotExist)) { // a job can have stored logs
+		onlyStoredLogs := f.jobID != "" && errors.Is(err, os.ErrNotExist)
+		if err != nil && !onlyStoredLogs {
 			return err
 		}
 		var lines []string

@@ -57,13 +57,14 @@ func LogGap(log *jobjson.Log) string {
 // MissingLogs says why a job that has run lacks stored logs, or returns "".
 func MissingLogs(job client.Job) string {
 	hasRun := len(job.History) > 0 || job.Attempts > 0 || job.State == queue.StatusConfirmed
-	logged := len(slices.DeleteFunc(slices.Clone(job.History), func(a client.Attempt) bool { return a.Log == nil }))
+	someLogged := slices.ContainsFunc(job.History, func(a client.Attempt) bool { return a.Log != nil })
+	someMissing := slices.ContainsFunc(job.History, func(a client.Attempt) bool { return a.Log == nil })
 	switch {
 	case job.Phase == "running" && job.Kept.Logs:
 		return "pending until the attempt ends; workpulling logs --job shows its lines so far"
-	case !hasRun, logged > 0 && logged == len(job.History):
+	case !hasRun, someLogged && !someMissing:
 		return ""
-	case logged > 0:
+	case someLogged:
 		return "missing for some attempts, which logged nothing or lost their last second in a crash"
 	case !job.Kept.Logs:
 		return "off; set the flow's spec.history.logs to Enabled"

@@ -112,6 +112,13 @@ func TestTheGuardKillsWhatIsLeft(t *testing.T) {
 	testkit.Eventually(t, "the app's child is gone", func() bool { return gone(content(a, "child")) })
 }
 
+// process is the id of the guard process, 0 while there is none.
+func (g *guard) process() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pid
+}
+
 // A guard that is killed is replaced, and the next one knows what is left, whenever the run is killed after that.
 func TestAKilledGuardIsReplaced(t *testing.T) {
 	a := shellApp(t, "trap '' TERM HUP; sleep 1000 & echo $! > child; echo $$ > self; wait")

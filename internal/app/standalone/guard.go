@@ -174,13 +174,6 @@ func (g *guard) tell(group int, mark uint64) {
 	}
 }
 
-// process is the id of the guard process, 0 while there is none.
-func (g *guard) process() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.pid
-}
-
 // close lets the guard end, which kills what is left.
 func (g *guard) close() {
 	g.once.Do(func() { close(g.stop) })
