@@ -6,6 +6,7 @@ services:
     pull_policy: never
     user: "1000:1000"
     command: [python3, -u, web.py]
+    depends_on: [worker] # in an upgrade, keeps the old web server up while the worker finishes its jobs
     init: true
     restart: unless-stopped
     environment:
@@ -23,7 +24,7 @@ services:
       --listen none --socket /intake/intake.sock --console 0.0.0.0:${CONSOLE_PORT:-7733}
     init: true # reaps the processes that jobs leave behind
     restart: unless-stopped
-    stop_grace_period: 150s # raise it for jobs of more than two minutes
+    stop_grace_period: 150s # for longer jobs, raise it together with timeoutSeconds in flow.yaml
     environment:
       WORKPULLING_INTAKE_SOCKET: /intake/intake.sock # for scripts under `docker compose exec`
     volumes:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test.sh stops, kills and recreates the containers of examples/compose. Run it through with-podman.sh.
+# test.sh stops, upgrades, kills and recreates the containers of examples/compose. Run it through with-podman.sh.
 set -euo pipefail
 
 : "${PODMAN_STATE:?run make test-compose}"
@@ -65,6 +65,21 @@ eventually ^confirmed state long
 eventually ^confirmed state during-drain
 expect '^1$' starts long
 echo "✓ a stop lets a long job finish"
+
+expect ^ordered order upgraded 25
+eventually '^1$' starts upgraded
+podman build --quiet --pull-never --build-context sdk=../../sdk/python --label version=2 -t reports:dev .
+docker-compose up -d &
+eventually 'building upgraded.*Stopping' log
+# Without depends_on, Compose stops the web server at about the same time as the worker.
+end=$((SECONDS + 5))
+while ((SECONDS < end)); do expect ^ordered order during-upgrade; done
+wait $!
+expect '^2.2$' podman inspect --format '{{.Config.Labels.version}}' reports-web-1 reports-worker-1
+eventually ^confirmed state upgraded
+eventually ^confirmed state during-upgrade
+expect '^0$' starts upgraded # in the new container's log
+echo "✓ the web server takes orders while an upgrade waits for a long job"
 
 for i in {0..9}; do expect ^ordered order "killed-$i" 10; done # two more than the pool has slots
 eventually '^8$' starts killed
