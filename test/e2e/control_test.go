@@ -74,6 +74,9 @@ var _ = Describe("A job of many steps", Label("jobs"), func() {
 		other.expect(ctx, http.StatusForbidden, http.MethodGet, jobPath("wanted", "result"))
 		Expect(owner.lookUp(ctx, "unwanted").State).To(Equal("cancelled"))
 
+		// Until its workers are back, the new producer answers a cancellation with 202.
+		Eventually(b.metric).WithContext(ctx).WithArguments("workpulling_flow_awaited_workers").Should(BeZero())
+
 		By("holding the flow's deletion for the scheduled job until it is cancelled")
 		Expect(b.get(ctx, "delete", "workpullingflow/documents", "--wait=false")).Error().NotTo(HaveOccurred())
 		b.shows(ctx, "workpullingflow/documents", "Ready", "False Deleting: 1 job is not confirmed (1 scheduled for later")
