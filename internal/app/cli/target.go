@@ -50,7 +50,7 @@ func (f *targetFlags) connect() (*client.Client, error) {
 	}
 	config, namespace, err := f.cluster.config()
 	if errors.Is(err, errNoCluster) {
-		return nil, usagef("%w, or select a run on this machine with --data %s", errNoCluster, standalone.DefaultData)
+		return nil, usagef("%w, or select a run on this machine with its data directory, as in --data %s", errNoCluster, standalone.DefaultData)
 	} else if err != nil {
 		return nil, err
 	}

@@ -306,6 +306,7 @@ func (r *run) invite(ctx context.Context, flow string) {
 		if stats, err := r.producers[flow].Stats(ctx); err == nil && string(stats.Phase) == stateRunning {
 			lines := r.listener.invitation(flow, r.data.run("token"), r.OpenIntake)
 			r.Screen.say("Flow %s is ready. Submit a job:\n    echo hello | workpulling submit %s --data %s\n"+
+				"    (if your app has tasks, add --type TASK and send the arguments as JSON)\n"+
 				"  or over HTTP, with a new Idempotency-Key for each job:\n    %s", flow, flow, quoted(r.Data), strings.Join(lines, "\n    "))
 			return
 		}

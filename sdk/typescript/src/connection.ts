@@ -103,7 +103,7 @@ export function locate(flow: string, given: Location): Address {
   if (!caFile) {
     throw new ConfigurationError(
       `the flow ${flow} was not found, because this is no pod and ${process.cwd()} has no ${RUN_DATA}; ` +
-        "start `workpulling run` here, or pass socket or url",
+        "start `workpulling run` here, set WORKPULLING_INTAKE_SOCKET, or pass socket or url",
     );
   }
   return {

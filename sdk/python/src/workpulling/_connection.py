@@ -76,7 +76,7 @@ def locate(flow: str, given: Location) -> Address:
     if ca is None:
         raise ConfigurationError(
             f"the flow {flow} was not found, because this is no pod and {os.getcwd()} has no workpulling-data; "
-            "start `workpulling run` here, or pass socket or url"
+            f"start `workpulling run` here, set {_SOCKET_VARIABLE}, or pass socket or url"
         )
     namespace = given.get("namespace") or _own_namespace(token)
     return Address(f"https://{flow}-intake.{checked_name(namespace)}.svc", None, token, ca)
