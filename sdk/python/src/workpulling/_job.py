@@ -199,7 +199,7 @@ class Job:
             failure = repr(error)
         else:
             if response.is_success:
-                return response.content
+                return bytes(response.content)  # untyped in an app that has only httpx
             if response.status_code == _GONE:
                 self._cancel()
                 return None
