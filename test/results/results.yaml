@@ -203,48 +203,48 @@ celery: |
 
   **A flow reaches 0.89 of RabbitMQ's rate** in the median round, and 0.70 to 0.94 in the others.
 changes: |
-  The specs of `make nightly STEPS=e2e-elastic` at commit b73e2812, 2 cores, load average up to 75. The tables below are from the same run, unless they name another.
+  The timed specs of `make test-e2e FOCUS=elastic` at commit 5d9eceaf, alone on 2 cores, mean load average 2.2. The tables below are from the same run.
 
   | Change | Time until the affected workers were gone |
   |---|---:|
-  | Scale from 10 to 3, all busy | 12 s |
-  | New pod template | 56 s |
-  | Drain a node with six workers, PodDisruptionBudget `minAvailable: 80%` | 31 s |
-  | Evict three workers | 26 s |
-  | Delete three workers | 33 s |
+  | Scale from 10 to 3, all busy | 8 s |
+  | New pod template | 12 s |
+  | Drain a node with six workers, PodDisruptionBudget `minAvailable: 80%` | 16 s |
+  | Evict three workers | 6 s |
+  | Delete three workers | 5 s |
 chaos: |
-  `make chaos MINUTES=35 SEED=369314` at commit b73e281266c8, 2 cores, load average 27.63.
+  `make chaos MINUTES=20 SEED=519935` at commit 5d9eceaf4876, 2 cores, load average 2.94.
 
   The run passed.
 
   | Flow | Stored | Confirmed | Cancelled | Dead letters | Lost | Reruns after a success | Unexplained reruns |
   |---|--:|--:|--:|--:|--:|--:|--:|
-  | `local` | 52,716 | 47,389 | 2,636 | 2,691 | 0 | 26 | 0 |
-  | `postgresql` | 52,538 | 47,245 | 2,624 | 2,669 | 0 | 58 | 0 |
+  | `local` | 31,691 | 28,492 | 1,583 | 1,616 | 0 | 14 | 0 |
+  | `postgresql` | 31,691 | 28,489 | 1,585 | 1,617 | 0 | 17 | 0 |
 
   | Fault | Times | Longest stall of `local` | Longest stall of `postgresql` | Longest recovery |
   |---|--:|--:|--:|--:|
-  | SIGKILL of a worker's sidecar | 6 | under 1 s | 1 s | 42 s |
-  | SIGKILL of a worker's app | 3 | under 1 s | under 1 s | 7 s |
-  | worker pod deleted by force | 2 | under 1 s | under 1 s | 9 s |
-  | SIGKILL of a producer | 3 | 13 s | 2 s | 19 s |
-  | producer pod deleted by force | 2 | 7 s | 3 s | 11 s |
-  | SIGSTOP of the active producer across a takeover | 2 | under 1 s | 13 s | 3 s |
-  | node cut off | 3 | 15 s | 8 s | 14 s |
-  | node lost, and then marked out of service | 2 | 71 s | 11 s | 6 s |
-  | node drained | 3 | 22 s | 3 s | 6 s |
-  | API server down | 1 | 1 s | under 1 s | 4 s |
-  | API server silent | 1 | 3 s | 2 s | 4 s |
-  | operator scaled to zero | 2 | under 1 s | under 1 s | 4 s |
+  | SIGKILL of a worker's sidecar | 4 | under 1 s | under 1 s | 21 s |
+  | SIGKILL of a worker's app | 3 | under 1 s | under 1 s | 2 s |
+  | worker pod deleted by force | 2 | under 1 s | under 1 s | 8 s |
+  | SIGKILL of a producer | 2 | under 1 s | 2 s | 3 s |
+  | producer pod deleted by force | 2 | 6 s | under 1 s | 53 s |
+  | SIGSTOP of the active producer across a takeover | 1 | under 1 s | 10 s | 2 s |
+  | node cut off | 2 | 5 s | 7 s | 6 s |
+  | node lost, and then marked out of service | 2 | 71 s | 13 s | 3 s |
+  | node drained | 2 | 7 s | 1 s | 2 s |
+  | API server down | 1 | under 1 s | under 1 s | 2 s |
+  | API server silent | 1 | under 1 s | under 1 s | 2 s |
+  | operator scaled to zero | 1 | under 1 s | under 1 s | 2 s |
   | SIGKILL of the operator | 1 | under 1 s | under 1 s | 2 s |
-  | PostgreSQL down | 1 | 1 s | 22 s | 8 s |
-  | etcd restored from a snapshot | 1 | under 1 s | under 1 s | 10 s |
-  | pool rolled | 3 | 1 s | 1 s | 4 s |
-  | pool scaled up and down | 2 | 3 s | 1 s | 4 s |
-  | serving certificates replaced | 1 | 2 s | 1 s | 3 s |
-  | certificate authority replaced | 1 | 1 s | under 1 s | 2 s |
-  | signing key of tokens replaced | 1 | 2 s | 1 s | 5 s |
-  | no fault | 0 | under 1 s | 2 s | under 1 s |
+  | PostgreSQL down | 1 | under 1 s | 9 s | 4 s |
+  | etcd restored from a snapshot | 1 | under 1 s | under 1 s | 2 s |
+  | pool rolled | 2 | under 1 s | under 1 s | 2 s |
+  | pool scaled up and down | 3 | under 1 s | under 1 s | 2 s |
+  | serving certificates replaced | 1 | under 1 s | under 1 s | 2 s |
+  | certificate authority replaced | 1 | under 1 s | under 1 s | 2 s |
+  | signing key of tokens replaced | 1 | under 1 s | under 1 s | 2 s |
+  | no fault | 0 | 1 s | 1 s | under 1 s |
 console: |
   `make bench-console ARGS='-rounds 3 -window 4s'` at commit e43fde5b, on two cores of an Intel Xeon.
 
@@ -295,11 +295,9 @@ elastic: |
 failover: |
   | The leader was | Time to the pod | Time to the flow's updated status |
   |---|---:|---:|
-  | Deleted | 4 to 6 s | 5 to 12 s |
-  | Killed | 18 to 19 s | 20 to 31 s |
-  | Partitioned | 17 to 19 s | 20 to 29 s |
-
-  The first row misses the test's limit of 5 s. With less other work on the machine, it took 2.4 to 3.2 s.
+  | Deleted | 1 to 2 s | 3 to 14 s |
+  | Killed | 15 to 17 s | 17 to 30 s |
+  | Partitioned | 16 to 18 s | 26 to 35 s |
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
@@ -344,16 +342,15 @@ large-rows: |
 losses: |
   | Loss of one worker | Three workers ready again | Reruns |
   |---|---:|---:|
-  | Evicted by the kubelet | 2 s after detection | 0 |
-  | Force-deleted | 11 s after detection | 3 |
-  | App out of memory | 6 s after detection | 1 |
-  | Node died | 62 s after the failure | 1 |
-  | Node died, with a 5 s toleration for unreachable nodes | 60 s after the failure | 1 |
+  | Evicted by the kubelet | 1.5 s after detection | 0 |
+  | Force-deleted | 1.1 s after detection | 1 |
+  | App out of memory | 0.4 s after detection | 1 |
+  | Node died | 64 s after the failure | 1 |
+  | Node died, with a 5 s toleration for unreachable nodes | 52 s after the failure | 1 |
 
   When the node died, the other workers had its jobs after 11 s, and the longest stall was 0.3 s.
-  An app that froze in a job with a timeout of an hour was restarted by its liveness probe after 40 s.
-  On a full cluster, workers were back at their evicted or preempted producer after 26 s, and no job ran twice.
-  These figures and the last two rows are from `make test-e2e FOCUS='node-loss || liveness || room'` at commit 9b487730, 2 cores, load average about 20.
+  An app that froze in a job with a timeout of an hour was restarted by its liveness probe after 39 s.
+  On a full cluster, workers were back at their evicted or preempted producer within 24 s, and no job ran twice.
 mutants: |
   `make mutants RECORD=1` at commit b7d9e3f4390a, 2 cores, load average 5.26.
 
@@ -377,7 +374,7 @@ nightly: |
   | full-volume | Passed | 38 | 60688154dfe3 |
   | race | Passed | 49 | 52ea9f10c20a |
   | integration | Passed | 26 | 52ea9f10c20a |
-  | chaos | Passed | 49 | b73e281266c8 |
+  | chaos | Passed, with 20 minutes of faults | 24 | 5d9eceaf4876 |
   | cluster | Passed | 3 | 52fa7983b211 |
   | e2e-elastic | 24 of 27 passed on a busy machine. Two faulty specs were corrected, and a timed one needs a quieter machine; all three then passed at 9114b332 | 69 | b73e281266c8 |
   | e2e-faults | Passed | 50 | 4f18fac53652 |
@@ -410,16 +407,16 @@ operator: |
   | Remove one from each | 97 (51) | 1.9 | 4,200 (8,000) | 64 (19) | 440 (800) |
   | Kill ten workers | 1.8 (2.1) | 0.86 | 71 (78) | 0.9 (0.3) | 440 (800) |
 outages: |
-  The specs of `make nightly STEPS=e2e-faults` at commit 4f18fac5, 2 cores, load average about 30.
+  The specs of `make test-e2e FOCUS=outage` at commit 5d9eceaf, alone on 2 cores.
 
   | Outage | Jobs stored | Lost | Reruns | Observed |
   |---|---:|---:|---:|---|
-  | API server, 3 min | 1,465 | 0 | 1 | 903 jobs finished meanwhile; workers were bound again 5 s after the producer's crash |
-  | Operator, 3 min | 1,027 | 0 | 2 | 904 jobs finished meanwhile; workers were bound again after 3 s |
-  | etcd restored from a snapshot | 565 | 0 | 0 | The snapshot predated the producer and three workers |
-  | Token signing key rotated | 446 | 0 | 0 | No stream was interrupted |
+  | API server, 3 min | 1,254 | 0 | 1 | 904 jobs finished meanwhile; workers were bound again 2 s after the producer's crash |
+  | Operator, 3 min | 954 | 0 | 0 | 900 jobs finished meanwhile; workers were bound again after 3 s |
+  | etcd restored from a snapshot | 206 | 0 | 0 | The snapshot predated the producer and three workers |
+  | Token signing key rotated | 485 | 0 | 1 | The rotation interrupted no stream, but the submitter had to retry 424 answers of 503. The test also kills a worker |
 
-  A worker that was requested right after the API server's outage was bound 82 s later.
+  A worker that was requested right after the API server's outage was bound 61 s later.
 pooler: |
   `go test ./runtime/queue/postgres -run - -bench Life -benchtime 2000x`, twice, with PostgreSQL 15 at commit e43fde5b, on two cores of an Intel Xeon.
 
@@ -508,8 +505,8 @@ tasks: |
 wake: |
   | From the submission until | Median | Longest |
   |---|---:|---:|
-  | The pod exists | 2.2 s | 4.3 s |
-  | The first job runs, excluding pod startup | 2.3 s | 4.3 s |
-  | The first job runs | 5.7 s | 8.3 s |
+  | The pod exists | 0.22 s | 0.25 s |
+  | The first job runs, excluding pod startup | 0.25 s | 0.28 s |
+  | The first job runs | 1.0 s | 1.2 s |
 
-  The pod existed at most 0.12 s after the submission was answered.
+  The pod existed at most 0.06 s after the submission was answered.
