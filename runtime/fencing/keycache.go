@@ -151,11 +151,15 @@ func (k *keyCache) refreshDue() bool {
 func (k *keyCache) refresh(ctx context.Context) { _ = k.shareFetch(ctx, k.fetch) }
 
 // refreshOnDemand fetches the keys because of a caller's token, but not before nextOnDemand.
+// Scheduled fetches do not count, or a key that appears just after one would be refused meanwhile.
 func (k *keyCache) refreshOnDemand(ctx context.Context) error {
 	return k.shareFetch(ctx, func(ctx context.Context) error {
 		if k.untilOnDemand() > 0 {
 			return errFetchedRecently
 		}
+		k.mu.Lock()
+		k.nextOnDemand = k.clock.Now().Add(minKeyFetchInterval)
+		k.mu.Unlock()
 		return k.fetch(ctx)
 	})
 }
@@ -198,9 +202,6 @@ func (k *keyCache) shareFetch(ctx context.Context, fetch func(context.Context) e
 // fetch reads the keys from the API server, and the expected issuer from our own token.
 func (k *keyCache) fetch(ctx context.Context) error {
 	started := k.clock.Now()
-	k.mu.Lock()
-	k.nextOnDemand = started.Add(minKeyFetchInterval)
-	k.mu.Unlock()
 	raw, date, err := k.source.FetchKeys(ctx)
 	if err != nil {
 		return k.noteFailure(err)

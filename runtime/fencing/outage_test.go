@@ -377,7 +377,7 @@ func TestWorkersAreVerifiedOffline(t *testing.T) {
 	}
 }
 
-// The first token with a new key causes one fetch, and unknown keys at most one in 30 seconds.
+// The first token with a new key causes one fetch, even right after a scheduled one, and unknown keys at most one in 30 seconds.
 // Every key that the API server serves is valid, and a removed one is not.
 func TestKeysRotateWithOverlap(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
@@ -386,7 +386,6 @@ func TestKeysRotateWithOverlap(t *testing.T) {
 		if got := p.label(old); got != "" {
 			t.Fatalf("before: %s", got)
 		}
-		p.advance(31 * time.Second)
 		p.set(func(s *server) { s.keys = append(s.keys, tokentest.RSA(t, "second", 2048)) })
 		before := p.count(pathKeys)
 		var crowd sync.WaitGroup

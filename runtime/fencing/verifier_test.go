@@ -85,6 +85,10 @@ func TestAVerifierFollowsTheKeys(t *testing.T) {
 		t.Fatal(got)
 	}
 	v.set(func(s *server) { s.keys = []tokentest.Key{tokentest.ECDSA(t, "second")} })
+	if got := v.label(v.key().Sign(t, v.claims())); got != "" {
+		t.Errorf("a new key just after a scheduled fetch: %q", got)
+	}
+	v.set(func(s *server) { s.keys = []tokentest.Key{tokentest.ECDSA(t, "third")} })
 	if got := v.label(v.key().Sign(t, v.claims())); got != transport.LabelUnavailable {
 		t.Errorf("%q within the pause, want a request to try again", got)
 	}
@@ -92,7 +96,6 @@ func TestAVerifierFollowsTheKeys(t *testing.T) {
 	if got := v.label(v.key().Sign(t, v.claims())); got != "" {
 		t.Errorf("a new key: %q", got)
 	}
-	v.clock.SetTime(v.clock.Now().Add(6 * time.Minute))
 	if got := v.label(old.Sign(t, v.claims())); got != transport.LabelUnavailable {
 		t.Errorf("a dropped key: %q just after the set was read, want a request to try again", got)
 	}
