@@ -33,3 +33,13 @@ func TestTheLeaderIsFoundBehindItsStandbys(t *testing.T) {
 	p.start()
 	p.until("the leader has a report", func() bool { return p.operator.stats() != nil })
 }
+
+// A back-off that grew with each handover would outlast this test's timeout.
+func TestReportsResumeAfterEachOfManyHandovers(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	p := newPod(t)
+	p.operator.handovers.Store(10)
+	p.start()
+	p.until("the last leader has a report", func() bool { return p.operator.handovers.Load() < 0 })
+}

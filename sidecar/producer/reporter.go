@@ -3,6 +3,7 @@ package producer
 import (
 	"context"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -29,8 +30,7 @@ const (
 
 // leaderSearch is how long one session redials, about once a second, to reach the operator's
 // leader. The Service routes to any replica, even one on a lost node, but only the leader listens.
-// With one dial per session, a flow could go unreported for a minute. It must be shorter than
-// reportRetryLast, after which a session counts as successful.
+// With one dial per session, a flow could go unreported for a minute.
 const leaderSearch = 8 * time.Second
 
 // operatorAlarm is how long the operator may be unreachable before the status says so. A restart or a
@@ -51,12 +51,13 @@ func (r *reporter) run(ctx context.Context) {
 	retry := backoff.Exponential{Initial: reportRetryFirst, Max: reportRetryLast}
 	logged := false
 	for ctx.Err() == nil {
-		began := time.Now() //nolint:forbidigo // pacing of reports
-		err := r.session(ctx)
+		var acknowledged atomic.Bool
+		err := r.session(ctx, &acknowledged)
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > reportRetryLast { //nolint:forbidigo // pacing of reports
+		// Even a short session was a success, because an operator's rollout changes the leader twice in a row.
+		if acknowledged.Load() {
 			retry.Reset()
 			logged = false
 		}
@@ -68,8 +69,9 @@ func (r *reporter) run(ctx context.Context) {
 	}
 }
 
-// session reports over one stream until that breaks, or the operator's address changes.
-func (r *reporter) session(ctx context.Context) error {
+// session reports over one stream until that breaks, or the operator's address changes. It sets
+// acknowledged when the operator has taken a report.
+func (r *reporter) session(ctx context.Context, acknowledged *atomic.Bool) error {
 	document, _ := r.document()
 	address, host := document.OperatorAddress, document.OperatorHost
 	if address == "" {
@@ -100,6 +102,7 @@ func (r *reporter) session(ctx context.Context) error {
 				broken <- err
 				return
 			}
+			acknowledged.Store(true)
 			r.takeAck(ack)
 		}
 	}()

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -215,6 +216,8 @@ type operator struct {
 	protocolv1.UnimplementedFlowStatsCollectorServer
 	address string
 	service *service
+	// handovers is the number of streams that are still to end after their first report.
+	handovers atomic.Int32
 
 	mu   sync.Mutex
 	last *protocolv1.FlowStats
@@ -257,7 +260,7 @@ func (o *operator) Report(stream protocolv1.FlowStatsCollector_ReportServer) err
 		o.last = stats
 		ack := &protocolv1.FlowStatsAck{Watermark: o.watermark}
 		o.mu.Unlock()
-		if err := stream.Send(ack); err != nil {
+		if err := stream.Send(ack); err != nil || o.handovers.Add(-1) >= 0 {
 			return err
 		}
 	}
