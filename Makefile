@@ -169,7 +169,7 @@ test-console: workpulling $(GOTESTSUM) ## Test the web console in Chromium again
 	@$(PROGRESS) "console tests" $(call GO_TEST_IN,test/console) -tags browser -count=1 -run '$(FOCUS)' . $(ARGS)
 
 .PHONY: test-compose
-test-compose: workpulling ## Stop, kill and recreate the Compose example on Podman (needs root, and micromamba or conda)
+test-compose: workpulling ## Stop, upgrade, kill and recreate the Compose example on Podman (needs root, and micromamba or conda)
 	@hack/setup.sh compose
 	@$(PROGRESS) "Compose tests" test/compose/with-podman.sh test/compose/test.sh
 

@@ -30,6 +30,7 @@ order() { http -X POST "http://127.0.0.1:8000/$1?seconds=${2:-0}"; }
 state() { http "http://127.0.0.1:8000/$1"; }
 cli() { docker-compose exec -T worker workpulling "$@" --data /data; }
 log() { docker-compose logs worker 2>&1; }
+build() { podman build --quiet --pull-never --build-context sdk=../../sdk/python -t reports:dev "$@" .; }
 starts() { log | grep -c "building $1"; }
 
 # console [CURL OPTION…] opens the URL that the worker printed last.
@@ -39,7 +40,7 @@ console() {
 	http -H "Authorization: Bearer ${url#*token=}" "$@" "${url%#*}view/"
 }
 
-podman build --quiet --pull-never --build-context sdk=../../sdk/python -t reports:dev .
+build
 docker-compose up -d
 eventually ^ordered order first
 eventually ^confirmed state first
@@ -66,9 +67,9 @@ eventually ^confirmed state during-drain
 expect '^1$' starts long
 echo "✓ a stop lets a long job finish"
 
+build --label version=2
 expect ^ordered order upgraded 25
 eventually '^1$' starts upgraded
-podman build --quiet --pull-never --build-context sdk=../../sdk/python --label version=2 -t reports:dev .
 docker-compose up -d &
 eventually 'building upgraded.*Stopping' log
 # Without depends_on, Compose stops the web server at about the same time as the worker.
