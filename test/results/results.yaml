@@ -203,7 +203,7 @@ celery: |
 
   **A flow reaches 0.89 of RabbitMQ's rate** in the median round, and 0.70 to 0.94 in the others.
 changes: |
-  The timed specs of `make test-e2e FOCUS=elastic` at commit 5d9eceaf, alone on 2 cores, mean load average 2.2. The tables below are from the same run.
+  The specs of `make test-e2e FOCUS=elastic` that report a time, at commit 5d9eceaf, alone on 2 cores, mean load average 2.2. The tables below are from the same run.
 
   | Change | Time until the affected workers were gone |
   |---|---:|
