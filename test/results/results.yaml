@@ -37,75 +37,79 @@ batches: |
   | PostgreSQL | Kills | 136 | 66 |
   | Local, on ext4 | 39 power losses | 656 | 27 |
 benchmark: |
-  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|tasks-local|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -write test/results/results.yaml'` at commit e43fde5b5af4.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.52. Steal time: 0%.
+  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|tasks-local|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -runs 3 -write test/results/results.yaml'` at commit 459a32cc2856.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.10. Steal time: 1%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full | sidecars-http-local: 11,000 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
-  | full, prefetch 500 | sidecars-http-local: 9,900 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
-  | full | sidecars-grpc-local: 29,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.7 |
-  | full, prefetch 500 | sidecars-grpc-local: 30,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.8 |
-  | full | sidecars-grpc-memory: 27,000 | jetstream-memory: 40,000 | jobs/s | 0.67 |
-  | full, prefetch 500 | sidecars-grpc-memory: 32,000 | jetstream-memory: 40,000 | jobs/s | 0.79 |
-  | full | direct-local: 31,000 | jetstream-file: 31,000 | jobs/s | 1.0 |
-  | full, prefetch 500 | direct-local: 34,000 | jetstream-file: 31,000 | jobs/s | 1.1 |
-  | full | direct-memory: 55,000 | jetstream-memory: 40,000 | jobs/s | 1.4 |
-  | full, prefetch 500 | direct-memory: 62,000 | jetstream-memory: 40,000 | jobs/s | 1.5 |
-  | full | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.6 |
-  | full, prefetch 500 | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.5 |
-  | full | sidecars-grpc-postgres-standby: 11,000 | river-standby: 4,200 | jobs/s | 2.6 |
-  | full, prefetch 500 | sidecars-grpc-postgres-standby: 14,000 | river-standby: 4,200 | jobs/s | 3.5 |
-  | full | sidecars-https-local: 4,300 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.4 |
-  | full, prefetch 500 | sidecars-https-local: 3,900 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.3 |
-  | full, 500 workers against 4 | direct-memory: 110 µs | direct-memory: 34 µs | CPU/job | 3.3 |
-  | full, 500 workers against 4 | direct-local: 120 µs | direct-local: 58 µs | CPU/job | 2.1 |
-  | full, 500 workers against 4 | direct-memory-batched: 50 µs | direct-memory-batched: 32 µs | CPU/job | 1.6 |
-  | full, 500 workers against 4 | direct-local-batched: 63 µs | direct-local-batched: 51 µs | CPU/job | 1.2 |
-  | full | direct-local: 31,000 | jetstream-file-always: 3,100 | jobs/s | 10 |
-  | full | direct-memory-keys: 31,000 | direct-memory: 55,000 | jobs/s | 0.56 |
-  | full | direct-local-keys: 22,000 | direct-local: 31,000 | jobs/s | 0.71 |
-  | full | direct-local-headers: 31,000 | direct-local: 31,000 | jobs/s | 0.99 |
-  | full | sidecars-http-local: 11,000 | post-only: 31,000 | jobs/s | 0.34 |
-  | 2,000/s | sidecars-http-local: 5.1 ms | rabbitmq-quorum: 3.9 ms | p50 | 1.3 |
-  | 2,000/s | sidecars-http-local: 16 ms | rabbitmq-quorum: 11 ms | p99 | 1.4 |
+  | full | sidecars-http-local: 13,000 | rabbitmq-quorum: 8,800 | jobs/s | 1.4 |
+  | full, prefetch 500 | sidecars-http-local: 8,000 | rabbitmq-quorum: 8,800 | jobs/s | 0.90 |
+  | full | sidecars-grpc-local: 27,000 | rabbitmq-quorum: 8,800 | jobs/s | 3.1 |
+  | full, prefetch 500 | sidecars-grpc-local: 24,000 | rabbitmq-quorum: 8,800 | jobs/s | 2.7 |
+  | full | sidecars-tasks-local: 11,000 | rabbitmq-quorum: 8,800 | jobs/s | 1.3 |
+  | full, prefetch 500 | sidecars-tasks-local: 11,000 | rabbitmq-quorum: 8,800 | jobs/s | 1.2 |
+  | full | sidecars-grpc-memory: 30,000 | jetstream-memory: 51,000 | jobs/s | 0.59 |
+  | full, prefetch 500 | sidecars-grpc-memory: 33,000 | jetstream-memory: 51,000 | jobs/s | 0.65 |
+  | full | direct-local: 36,000 | jetstream-file: 40,000 | jobs/s | 0.89 |
+  | full, prefetch 500 | direct-local: 33,000 | jetstream-file: 40,000 | jobs/s | 0.83 |
+  | full | direct-memory: 45,000 | jetstream-memory: 51,000 | jobs/s | 0.89 |
+  | full, prefetch 500 | direct-memory: 65,000 | jetstream-memory: 51,000 | jobs/s | 1.3 |
+  | full | direct-postgres: 17,000 | river: 8,000 | jobs/s | 2.2 |
+  | full, prefetch 500 | direct-postgres: 16,000 | river: 8,000 | jobs/s | 2.0 |
+  | full | sidecars-grpc-postgres-standby: 16,000 | river-standby: 3,400 | jobs/s | 4.8 |
+  | full, prefetch 500 | sidecars-grpc-postgres-standby: 11,000 | river-standby: 3,400 | jobs/s | 3.3 |
+  | full | sidecars-https-local: 5,000 | rabbitmq-quorum-single: 3,800 | jobs/s | 1.3 |
+  | full, prefetch 500 | sidecars-https-local: 3,700 | rabbitmq-quorum-single: 3,800 | jobs/s | 0.98 |
+  | full, 500 workers against 4 | direct-memory: 110 µs | direct-memory: 39 µs | CPU/job | 2.7 |
+  | full, 500 workers against 4 | direct-local: 200 µs | direct-local: 47 µs | CPU/job | 4.2 |
+  | full, 500 workers against 4 | direct-memory-batched: 45 µs | direct-memory-batched: 36 µs | CPU/job | 1.3 |
+  | full, 500 workers against 4 | direct-local-batched: 68 µs | direct-local-batched: 55 µs | CPU/job | 1.3 |
+  | full | direct-local: 36,000 | jetstream-file-always: 3,300 | jobs/s | 11 |
+  | full | direct-memory-keys: 29,000 | direct-memory: 45,000 | jobs/s | 0.64 |
+  | full | direct-local-keys: 27,000 | direct-local: 36,000 | jobs/s | 0.77 |
+  | full | direct-local-headers: 33,000 | direct-local: 36,000 | jobs/s | 0.94 |
+  | full | sidecars-http-local: 13,000 | post-only: 18,000 | jobs/s | 0.70 |
+  | 2,000/s | sidecars-http-local: 5.8 ms | rabbitmq-quorum: 4.1 ms | p50 | 1.4 |
+  | 2,000/s | sidecars-http-local: 20 ms | rabbitmq-quorum: 13 ms | p99 | 1.5 |
 benchmark-rows: |
-  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|tasks-local|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -write test/results/results.yaml'` at commit e43fde5b5af4.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.52. Steal time: 0%.
+  `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|tasks-local|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -runs 3 -write test/results/results.yaml'` at commit 459a32cc2856.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.10. Steal time: 1%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full | sidecars-http-local: 11,000 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
-  | full, prefetch 500 | sidecars-http-local: 9,900 | rabbitmq-quorum: 7,800 | jobs/s | 1.3 |
-  | full | sidecars-grpc-local: 29,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.7 |
-  | full, prefetch 500 | sidecars-grpc-local: 30,000 | rabbitmq-quorum: 7,800 | jobs/s | 3.8 |
-  | full | sidecars-grpc-memory: 27,000 | jetstream-memory: 40,000 | jobs/s | 0.67 |
-  | full, prefetch 500 | sidecars-grpc-memory: 32,000 | jetstream-memory: 40,000 | jobs/s | 0.79 |
-  | full | direct-local: 31,000 | jetstream-file: 31,000 | jobs/s | 1.0 |
-  | full, prefetch 500 | direct-local: 34,000 | jetstream-file: 31,000 | jobs/s | 1.1 |
-  | full | direct-memory: 55,000 | jetstream-memory: 40,000 | jobs/s | 1.4 |
-  | full, prefetch 500 | direct-memory: 62,000 | jetstream-memory: 40,000 | jobs/s | 1.5 |
-  | full | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.6 |
-  | full, prefetch 500 | direct-postgres: 15,000 | river: 5,800 | jobs/s | 2.5 |
-  | full | sidecars-grpc-postgres-standby: 11,000 | river-standby: 4,200 | jobs/s | 2.6 |
-  | full, prefetch 500 | sidecars-grpc-postgres-standby: 14,000 | river-standby: 4,200 | jobs/s | 3.5 |
-  | full | sidecars-https-local: 4,300 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.4 |
-  | full, prefetch 500 | sidecars-https-local: 3,900 | rabbitmq-quorum-single: 3,000 | jobs/s | 1.3 |
-  | full, 500 workers against 4 | direct-memory: 110 µs | direct-memory: 34 µs | CPU/job | 3.3 |
-  | full, 500 workers against 4 | direct-local: 120 µs | direct-local: 58 µs | CPU/job | 2.1 |
-  | full, 500 workers against 4 | direct-memory-batched: 50 µs | direct-memory-batched: 32 µs | CPU/job | 1.6 |
-  | full, 500 workers against 4 | direct-local-batched: 63 µs | direct-local-batched: 51 µs | CPU/job | 1.2 |
-  | full | direct-local: 31,000 | jetstream-file-always: 3,100 | jobs/s | 10 |
-  | full | direct-memory-keys: 31,000 | direct-memory: 55,000 | jobs/s | 0.56 |
-  | full | direct-local-keys: 22,000 | direct-local: 31,000 | jobs/s | 0.71 |
-  | full | direct-local-headers: 31,000 | direct-local: 31,000 | jobs/s | 0.99 |
-  | full | sidecars-http-local: 11,000 | post-only: 31,000 | jobs/s | 0.34 |
-  | 2,000/s | sidecars-http-local: 5.1 ms | rabbitmq-quorum: 3.9 ms | p50 | 1.3 |
-  | 2,000/s | sidecars-http-local: 16 ms | rabbitmq-quorum: 11 ms | p99 | 1.4 |
+  | full | sidecars-http-local: 13,000 | rabbitmq-quorum: 8,800 | jobs/s | 1.4 |
+  | full, prefetch 500 | sidecars-http-local: 8,000 | rabbitmq-quorum: 8,800 | jobs/s | 0.90 |
+  | full | sidecars-grpc-local: 27,000 | rabbitmq-quorum: 8,800 | jobs/s | 3.1 |
+  | full, prefetch 500 | sidecars-grpc-local: 24,000 | rabbitmq-quorum: 8,800 | jobs/s | 2.7 |
+  | full | sidecars-tasks-local: 11,000 | rabbitmq-quorum: 8,800 | jobs/s | 1.3 |
+  | full, prefetch 500 | sidecars-tasks-local: 11,000 | rabbitmq-quorum: 8,800 | jobs/s | 1.2 |
+  | full | sidecars-grpc-memory: 30,000 | jetstream-memory: 51,000 | jobs/s | 0.59 |
+  | full, prefetch 500 | sidecars-grpc-memory: 33,000 | jetstream-memory: 51,000 | jobs/s | 0.65 |
+  | full | direct-local: 36,000 | jetstream-file: 40,000 | jobs/s | 0.89 |
+  | full, prefetch 500 | direct-local: 33,000 | jetstream-file: 40,000 | jobs/s | 0.83 |
+  | full | direct-memory: 45,000 | jetstream-memory: 51,000 | jobs/s | 0.89 |
+  | full, prefetch 500 | direct-memory: 65,000 | jetstream-memory: 51,000 | jobs/s | 1.3 |
+  | full | direct-postgres: 17,000 | river: 8,000 | jobs/s | 2.2 |
+  | full, prefetch 500 | direct-postgres: 16,000 | river: 8,000 | jobs/s | 2.0 |
+  | full | sidecars-grpc-postgres-standby: 16,000 | river-standby: 3,400 | jobs/s | 4.8 |
+  | full, prefetch 500 | sidecars-grpc-postgres-standby: 11,000 | river-standby: 3,400 | jobs/s | 3.3 |
+  | full | sidecars-https-local: 5,000 | rabbitmq-quorum-single: 3,800 | jobs/s | 1.3 |
+  | full, prefetch 500 | sidecars-https-local: 3,700 | rabbitmq-quorum-single: 3,800 | jobs/s | 0.98 |
+  | full, 500 workers against 4 | direct-memory: 110 µs | direct-memory: 39 µs | CPU/job | 2.7 |
+  | full, 500 workers against 4 | direct-local: 200 µs | direct-local: 47 µs | CPU/job | 4.2 |
+  | full, 500 workers against 4 | direct-memory-batched: 45 µs | direct-memory-batched: 36 µs | CPU/job | 1.3 |
+  | full, 500 workers against 4 | direct-local-batched: 68 µs | direct-local-batched: 55 µs | CPU/job | 1.3 |
+  | full | direct-local: 36,000 | jetstream-file-always: 3,300 | jobs/s | 11 |
+  | full | direct-memory-keys: 29,000 | direct-memory: 45,000 | jobs/s | 0.64 |
+  | full | direct-local-keys: 27,000 | direct-local: 36,000 | jobs/s | 0.77 |
+  | full | direct-local-headers: 33,000 | direct-local: 36,000 | jobs/s | 0.94 |
+  | full | sidecars-http-local: 13,000 | post-only: 18,000 | jobs/s | 0.70 |
+  | 2,000/s | sidecars-http-local: 5.8 ms | rabbitmq-quorum: 4.1 ms | p50 | 1.4 |
+  | 2,000/s | sidecars-http-local: 20 ms | rabbitmq-quorum: 13 ms | p99 | 1.5 |
 
   ### Throughput
 
@@ -113,42 +117,44 @@ benchmark-rows: |
 
   | System | Jobs/s | Range of the runs | CPU per job |
   |---|---|---|---|
-  | direct-memory | 55,000 | 44,000–92,000 | 34 µs |
-  | direct-local | 31,000 | 29,000–57,000 | 58 µs |
-  | direct-postgres | 15,000 | 14,000–27,000 | 88 µs |
-  | direct-memory-batched | 55,000 | 47,000–93,000 | 32 µs |
-  | direct-local-batched | 35,000 | 30,000–57,000 | 51 µs |
-  | direct-memory-keys | 31,000 | 26,000–51,000 | 60 µs |
-  | direct-local-keys | 22,000 | 18,000–34,000 | 82 µs |
-  | direct-local-headers | 31,000 | 25,000–43,000 | 56 µs |
-  | sidecars-grpc-memory | 27,000 | 26,000–49,000 | 66 µs |
-  | sidecars-grpc-local | 29,000 | 19,000–36,000 | 61 µs |
-  | sidecars-grpc-postgres-standby | 11,000 | 9,600–17,000 | 140 µs |
-  | sidecars-http-local | 11,000 | 7,400–15,000 | 180 µs |
-  | sidecars-https-local | 4,300 | 3,200–6,000 | 430 µs |
-  | jetstream-memory | 40,000 | 30,000–61,000 | 46 µs |
-  | jetstream-file | 31,000 | 24,000–46,000 | 58 µs |
-  | jetstream-file-always | 3,100 | 3,000–3,900 | 170 µs |
-  | rabbitmq-quorum | 7,800 | 6,700–12,000 | 240 µs |
-  | rabbitmq-quorum-single | 3,000 | 2,900–4,500 | 620 µs |
-  | river | 5,800 | 4,900–10,000 | 330 µs |
-  | river-standby | 4,200 | 3,500–7,300 | 460 µs |
-  | post-only | 31,000 | 21,000–36,000 | 58 µs |
+  | direct-memory | 45,000 | 43,000–61,000 | 39 µs |
+  | direct-local | 36,000 | 31,000–39,000 | 47 µs |
+  | direct-postgres | 17,000 | 15,000–20,000 | 80 µs |
+  | direct-memory-batched | 50,000 | 45,000–73,000 | 36 µs |
+  | direct-local-batched | 33,000 | 29,000–42,000 | 55 µs |
+  | direct-memory-keys | 29,000 | 25,000–38,000 | 62 µs |
+  | direct-local-keys | 27,000 | 21,000–30,000 | 64 µs |
+  | direct-local-headers | 33,000 | 22,000–39,000 | 52 µs |
+  | sidecars-grpc-memory | 30,000 | 30,000–41,000 | 61 µs |
+  | sidecars-grpc-local | 27,000 | 18,000–28,000 | 67 µs |
+  | sidecars-tasks-local | 11,000 | 8,700–13,000 | 160 µs |
+  | sidecars-grpc-postgres-standby | 16,000 | 9,100–17,000 | 92 µs |
+  | sidecars-http-local | 13,000 | 6,800–13,000 | 150 µs |
+  | sidecars-https-local | 5,000 | 2,700–5,200 | 370 µs |
+  | jetstream-memory | 51,000 | 31,000–52,000 | 37 µs |
+  | jetstream-file | 40,000 | 25,000–42,000 | 43 µs |
+  | jetstream-file-always | 3,300 | 2,600–3,400 | 160 µs |
+  | rabbitmq-quorum | 8,800 | 6,100–12,000 | 210 µs |
+  | rabbitmq-quorum-single | 3,800 | 2,100–3,800 | 500 µs |
+  | river | 8,000 | 4,500–8,400 | 230 µs |
+  | river-standby | 3,400 | 3,300–6,600 | 550 µs |
+  | post-only | 18,000 | 17,000–34,000 | 98 µs |
 
   Jobs per second by payload × workers:
 
   | System | 256 B × 4, prefetch 500 | 256 B × 500 |
   |---|---|---|
-  | sidecars-http-local | 9,900 |  |
-  | sidecars-grpc-local | 30,000 |  |
-  | sidecars-grpc-memory | 32,000 |  |
-  | direct-local | 34,000 | 16,000 |
-  | direct-memory | 62,000 | 18,000 |
-  | direct-postgres | 15,000 |  |
-  | sidecars-grpc-postgres-standby | 14,000 |  |
-  | sidecars-https-local | 3,900 |  |
-  | direct-memory-batched |  | 39,000 |
-  | direct-local-batched |  | 29,000 |
+  | sidecars-http-local | 8,000 |  |
+  | sidecars-grpc-local | 24,000 |  |
+  | sidecars-tasks-local | 11,000 |  |
+  | sidecars-grpc-memory | 33,000 |  |
+  | direct-local | 33,000 | 9,100 |
+  | direct-memory | 65,000 | 18,000 |
+  | direct-postgres | 16,000 |  |
+  | sidecars-grpc-postgres-standby | 11,000 |  |
+  | sidecars-https-local | 3,700 |  |
+  | direct-memory-batched |  | 42,000 |
+  | direct-local-batched |  | 26,000 |
 
   ### Latency
 
@@ -156,8 +162,8 @@ benchmark-rows: |
 
   | System | Jobs/s | p50 | p99 | CPU per job |
   |---|---|---|---|---|
-  | sidecars-http-local | 2,000 | 5.1 ms | 16 ms | 830 µs |
-  | rabbitmq-quorum | 2,000 | 3.9 ms | 11 ms | 840 µs |
+  | sidecars-http-local | 2,000 | 5.8 ms | 20 ms | 830 µs |
+  | rabbitmq-quorum | 2,000 | 4.1 ms | 13 ms | 820 µs |
 
   ### Systems
 
@@ -171,6 +177,7 @@ benchmark-rows: |
   - `direct-local-headers`: like direct-local; jobs have two ordinary headers and no options.
   - `sidecars-grpc-memory`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; Memory queue.
   - `sidecars-grpc-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; Local queue, synced before a job counts as stored.
+  - `sidecars-tasks-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve with five typed tasks, whose JSON holds the payload in Base64; results, keys and retries as in `init --tasks`; Local queue, synced before a job counts as stored.
   - `sidecars-grpc-postgres-standby`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; 8 gRPC streams in with 256 credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve; PostgreSQL queue, committed before a job counts as stored; a synchronous standby on the same disk; a relay adds 1ms to each round trip of the clients and of the standby.
   - `sidecars-http-local`: apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; batched CloudEvents over HTTP in, one POST per job out on loopback, 16 at a time per worker; Local queue, synced before a job counts as stored.
   - `sidecars-https-local`: like sidecars-http-local, but one request per job in, from 64 callers, over HTTP/1.1 and TLS 1.3, with a ServiceAccount token (RS256) that is checked as in a cluster; a stub answers for the API server.
@@ -183,25 +190,25 @@ benchmark-rows: |
   - `river-standby`: like river; a synchronous standby on the same disk; a relay adds 1ms to each round trip of the clients and of the standby.
   - `post-only`: no queue and no sidecars; one POST per job to the workers' net/http servers on loopback, without CloudEvents headers, 16 at a time per worker.
 broken-worker: |
-  `make bench-elastic SCENARIO=broken-worker ARGS='-seed 1 -scale 1 -window 30s'` at commit e43fde5b5af4, 2 cores, load average 0.40.
+  `make bench-elastic SCENARIO=broken-worker ARGS='-seed 1 -scale 1 -window 30s'` at commit 459a32cc2856, 2 cores, load average 0.81.
 
   Each system received 90 good jobs, which are 360 seconds of work.
 
   | System | Dead letters | Failed executions | Broken pod removed after | Last job ended after | Pod seconds |
   |---|--:|--:|--:|--:|--:|
-  | WorkerPool, built-in autoscaling | 0 | 61 | 64 s | 145 s | 435 |
-  | Deployment, tuned, 20 attempts | 7 | 184 | Never | 189 s | 603 |
-  | Deployment, tuned, no limit on attempts | 0 | 193 | Never | 198 s | 632 |
+  | WorkerPool, built-in autoscaling | 0 | 61 | 64 s | 145 s | 434 |
+  | Deployment, tuned, 20 attempts | 7 | 184 | Never | 188 s | 603 |
+  | Deployment, tuned, no limit on attempts | 0 | 192 | Never | 197 s | 633 |
 celery: |
-  `make bench-sdk ARGS='--only celery-workpulling celery-redis celery-rabbitmq --rounds 5 --broker-jobs 1000 --singles 100'` at commit 165f4562, on two cores of an Intel Xeon.
+  `make bench-sdk ARGS='--only celery-workpulling celery-redis celery-rabbitmq --rounds 5 --broker-jobs 1000 --singles 100'` at commit 459a32cc, on two cores of an Intel Xeon.
 
   | Broker | Tasks/s | Median time from `delay()` to the start | CPU time for a task: publisher, servers, worker |
   |---|---|---|---|
-  | A flow with a Local queue | 207 | 5.3 ms | 3.4, 1.6 and 3.5 ms |
-  | A RabbitMQ quorum queue | 235 | 4.2 ms | 2.5, 1.4 and 2.7 ms |
-  | Redis, which writes nothing to disk | 225 | 3.8 ms | 3.1, 0.6 and 3.8 ms |
+  | A flow with a Local queue | 201 | 4.4 ms | 3.1, 1.5 and 3.4 ms |
+  | A RabbitMQ quorum queue | 239 | 4.7 ms | 2.7, 1.3 and 2.4 ms |
+  | Redis, which writes nothing to disk | 281 | 3.5 ms | 2.5, 0.5 and 3.3 ms |
 
-  **A flow reaches 0.89 of RabbitMQ's rate** in the median round, and 0.70 to 0.94 in the others.
+  **A flow reaches 0.84 of RabbitMQ's rate** in the median round, and 0.74 to 1.03 in the others.
 changes: |
   The specs of `make test-e2e FOCUS=elastic` that report a time, at commit 5d9eceaf, alone on 2 cores, mean load average 2.2. The tables below are from the same run.
 
@@ -268,10 +275,10 @@ crash-postgres: |
   Jobs: 11,859 stored, 11,854 confirmed, 5 dead letters, **0 lost**.
   Reruns: 274, of which 54 followed a success. Overlapping runs on one worker: 0.
 crash-takeover: |
-  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 11.31.
+  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=63979` at commit 459a32cc2856, 2 cores, load average 10.18.
 
-  Takeover time over 34 kills: shortest 408ms, median 689ms, longest 1.637s.
-  Jobs lost: 0 of 31,127.
+  Takeover time over 35 kills: shortest 362ms, median 716ms, longest 2.246s.
+  Jobs lost: 0 of 26,929.
 disk: |
   `go test ./runtime/queue/local -run - -bench Space -benchtime 1x` at commit e43fde5b.
 
@@ -281,21 +288,21 @@ disk: |
   | After the drain | 440 | 1.7 |
   | After the deduplication window | 78 | 0.3 |
 elastic: |
-  `make bench-elastic SCENARIO=elastic ARGS='-seed 1 -scale 1 -window 30s'` at commit e43fde5b5af4, 2 cores, load average 0.87.
+  `make bench-elastic SCENARIO=elastic ARGS='-seed 1 -scale 1 -window 30s'` at commit 459a32cc2856, 2 cores, load average 0.79.
 
   Every system completed all 60 jobs, which are 1,269 seconds of work.
 
   | System | Executions repeated | Work seconds wasted | Pod seconds | Wait p50 | Wait p99 | API writes | Pods evicted |
   |---|--:|--:|--:|--:|--:|--:|--:|
-  | WorkerPool, built-in autoscaling | 0 | 0 | 1,600 | 14 s | 56 s | 1,200 | 3 |
-  | WorkerPool, HPA | 0 | 0 | 2,100 | 22 s | 58 s | 1,100 | 3 |
-  | Deployment, default grace | 7 | 360 | 2,300 | 20 s | 167 s | 650 | 3 |
-  | Deployment, tuned | 0 | 0 | 2,100 | 19 s | 48 s | 700 | 3 |
-  | Job per message | 0 | 0 | 1,700 | 20 s | 57 s | 1,400 | 3 |
+  | WorkerPool, built-in autoscaling | 0 | 0 | 1,700 | 14 s | 49 s | 1,200 | 3 |
+  | WorkerPool, HPA | 0 | 0 | 2,000 | 23 s | 50 s | 1,100 | 3 |
+  | Deployment, default grace | 8 | 400 | 2,400 | 19 s | 289 s | 650 | 3 |
+  | Deployment, tuned | 0 | 0 | 2,100 | 20 s | 47 s | 690 | 3 |
+  | Job per message | 0 | 0 | 1,600 | 20 s | 62 s | 1,400 | 3 |
 failover: |
   | The leader was | Time to the pod | Time to the flow's updated status |
   |---|---:|---:|
-  | Deleted | 1 to 2 s | 3 to 14 s |
+  | Deleted (at commit 459a32cc, on a slower processor) | 3 to 4 s | 4 to 5 s |
   | Killed | 15 to 17 s | 17 to 30 s |
   | Partitioned | 16 to 18 s | 26 to 35 s |
 fuzzing: |
@@ -303,29 +310,29 @@ fuzzing: |
 
   Fuzzers: 68. Executions: 802133. Failed: none.
 large: |
-  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit e43fde5b5af4.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.01. Steal time: 0%.
+  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit 459a32cc2856.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 3.39. Steal time: 1%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full, 100 KiB | direct-local: 780 | rabbitmq-quorum: 940 | jobs/s | 0.83 |
-  | full, 100 KiB | sidecars-http-local: 540 | rabbitmq-quorum: 940 | jobs/s | 0.58 |
-  | full, 100 KiB | sidecars-grpc-local: 600 | rabbitmq-quorum: 940 | jobs/s | 0.63 |
-  | full, 100 KiB | direct-postgres: 350 | river: 110 | jobs/s | 3.1 |
+  | full, 100 KiB | direct-local: 890 | rabbitmq-quorum: 930 | jobs/s | 0.95 |
+  | full, 100 KiB | sidecars-http-local: 710 | rabbitmq-quorum: 930 | jobs/s | 0.77 |
+  | full, 100 KiB | sidecars-grpc-local: 760 | rabbitmq-quorum: 930 | jobs/s | 0.82 |
+  | full, 100 KiB | direct-postgres: 340 | river: 170 | jobs/s | 2.0 |
 large-rows: |
-  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit e43fde5b5af4.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.01. Steal time: 0%.
+  `make bench ARGS='-only /102400B/ -runs 3 -warm 2 -write test/results/results.yaml'` at commit 459a32cc2856.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 3.39. Steal time: 1%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full, 100 KiB | direct-local: 780 | rabbitmq-quorum: 940 | jobs/s | 0.83 |
-  | full, 100 KiB | sidecars-http-local: 540 | rabbitmq-quorum: 940 | jobs/s | 0.58 |
-  | full, 100 KiB | sidecars-grpc-local: 600 | rabbitmq-quorum: 940 | jobs/s | 0.63 |
-  | full, 100 KiB | direct-postgres: 350 | river: 110 | jobs/s | 3.1 |
+  | full, 100 KiB | direct-local: 890 | rabbitmq-quorum: 930 | jobs/s | 0.95 |
+  | full, 100 KiB | sidecars-http-local: 710 | rabbitmq-quorum: 930 | jobs/s | 0.77 |
+  | full, 100 KiB | sidecars-grpc-local: 760 | rabbitmq-quorum: 930 | jobs/s | 0.82 |
+  | full, 100 KiB | direct-postgres: 340 | river: 170 | jobs/s | 2.0 |
 
   ### Throughput
 
@@ -333,12 +340,12 @@ large-rows: |
 
   | System | Jobs/s | Range of the runs | CPU per job |
   |---|---|---|---|
-  | direct-local | 780 | 760–1,000 | 2,300 µs |
-  | rabbitmq-quorum | 940 | 910–970 | 1,500 µs |
-  | sidecars-http-local | 540 | 520–560 | 3,400 µs |
-  | sidecars-grpc-local | 600 | 560–610 | 3,100 µs |
-  | direct-postgres | 350 | 330–360 | 3,700 µs |
-  | river | 110 | 96–130 | 17,000 µs |
+  | direct-local | 890 | 830–1,100 | 1,900 µs |
+  | rabbitmq-quorum | 930 | 890–1,100 | 1,500 µs |
+  | sidecars-http-local | 710 | 510–730 | 2,500 µs |
+  | sidecars-grpc-local | 760 | 550–870 | 2,400 µs |
+  | direct-postgres | 340 | 320–430 | 3,000 µs |
+  | river | 170 | 120–190 | 11,000 µs |
 losses: |
   | Loss of one worker | Three workers ready again | Reruns |
   |---|---:|---:|
@@ -386,7 +393,7 @@ nightly: |
   | sdk | Passed | 8 | 52fa7983b211 |
   | examples | Passed | 19 | 6fc24829a84a |
   | monitoring | Passed | 3 | df951fe3d14e |
-  | install | Passed | 66 | 9114b33201b6 |
+  | install | Passed | 19 | 459a32cc2856 |
   | compat | Not run | | |
   | compat-first-release | Passed | 4 | df951fe3d14e |
   | compat-second-release | Passed | 6 | df951fe3d14e |
@@ -414,7 +421,7 @@ outages: |
   | API server, 3 min | 1,254 | 0 | 1 | 904 jobs finished meanwhile; workers were bound again 2 s after the producer's crash |
   | Operator, 3 min | 954 | 0 | 0 | 900 jobs finished meanwhile; workers were bound again after 3 s |
   | etcd restored from a snapshot | 206 | 0 | 0 | The snapshot predated the producer and three workers |
-  | Token signing key rotated | 485 | 0 | 1 | The rotation interrupted no stream, but the submitter had to retry 424 answers of 503. The test also kills a worker |
+  | Token signing key rotated (at commit 459a32cc) | 330 | 0 | 0 | The rotation interrupted no stream and refused no submission |
 
   A worker that was requested right after the API server's outage was bound 61 s later.
 pooler: |
@@ -429,16 +436,16 @@ restart: |
   A producer restarts over ten million waiting jobs of 32 B in a Local queue in 48 s, with a peak of 120 MiB of Go memory:
   `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit e43fde5b, on two cores of an Intel Xeon.
 sdk: |
-  `make bench-sdk ARGS='--rounds 5 --broker-jobs 1000 --singles 100'` at commit e43fde5b, on two cores of an Intel Xeon.
+  `make bench-sdk ARGS='--only python celery typescript bullmq --rounds 5 --broker-jobs 1000 --singles 100'` at commit 459a32cc, on two cores of an Intel Xeon.
 
   | System | Jobs at once | Jobs/s | Median time from submit to result |
   |---|---|---|---|
-  | Python SDK | 8 | 2,100 | 4.1 ms |
-  | Celery 5.6 on a RabbitMQ 4.2 quorum queue, with late acknowledgements | 8 | 300 | 5.2 ms |
-  | **Ratio** | | **7.2** (6.5 to 9.7) | **0.85** (0.61 to 1.05) |
-  | TypeScript SDK | 100 | 4,600 | 3.0 ms |
-  | BullMQ 6.9 on Redis 8.8, with `appendfsync always` | 100 | 2,200 | 3.3 ms |
-  | **Ratio** | | **2.2** (1.6 to 3.2) | **1.00** (0.69 to 1.38) |
+  | Python SDK | 8 | 2,000 | 5.0 ms |
+  | Celery 5.6 on a RabbitMQ 4.2 quorum queue, with late acknowledgements | 8 | 330 | 5.9 ms |
+  | **Ratio** | | **7.1** (6.0 to 7.6) | **0.77** (0.48 to 1.29) |
+  | TypeScript SDK | 100 | 6,000 | 3.5 ms |
+  | BullMQ 6.9 on Redis 8.8, with `appendfsync always` | 100 | 3,500 | 2.5 ms |
+  | **Ratio** | | **1.7** (1.7 to 2.4) | **1.41** (1.36 to 1.67) |
 sdk-processes: |
   `make bench-sdk ARGS='--only python-processes celery-prefork --rounds 5 --jobs 3000 --singles 100'` at commit 17ab1802, on two cores of an Intel Xeon.
 
@@ -493,15 +500,15 @@ storm: |
   When 200 worker sidecars started at once in one process, all were bound after 2.3 s. Each made two API requests, and the producer four:
   `go test -tags integration ./test/integration/storm -v` at commit e43fde5b, on two cores of an Intel Xeon.
 tasks: |
-  `make bench ARGS='-only "^(sidecars-tasks-.*|river-outputs|rabbitmq-quorum)/flood/256B/4w$$" -runs 3'` at commit 9dd2abfc1d43.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.48. Steal time: 0%.
+  `make bench ARGS='-only "^(sidecars-tasks-.*|river-outputs|rabbitmq-quorum)/flood/256B/4w$$" -runs 3'` at commit 459a32cc2856.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 3.39. Steal time: 2%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full | sidecars-tasks-local: 10,000 | rabbitmq-quorum: 12,000 | jobs/s | 0.84 |
-  | full | sidecars-tasks-postgres: 7,600 | river-outputs: 6,300 | jobs/s | 1.2 |
+  | full | sidecars-tasks-local: 9,200 | rabbitmq-quorum: 6,700 | jobs/s | 1.4 |
+  | full | sidecars-tasks-postgres: 7,400 | river-outputs: 5,100 | jobs/s | 1.5 |
 wake: |
   | From the submission until | Median | Longest |
   |---|---:|---:|
