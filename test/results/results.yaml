@@ -389,7 +389,7 @@ nightly: |
   | sources | Passed | 26 | df951fe3d14e |
   | rabbitmq4 | Passed | 9 | df951fe3d14e |
   | console | Passed | 8 | 04e3b958ec74 |
-  | compose | Not run | | |
+  | compose | Passed | 4 | 459a32cc2856 |
   | sdk | Passed | 8 | 52fa7983b211 |
   | examples | Passed | 19 | 6fc24829a84a |
   | monitoring | Passed | 3 | df951fe3d14e |
