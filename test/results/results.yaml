@@ -371,7 +371,7 @@ nightly: |
   | Step | Result | Minutes | Commit |
   |---|---|--:|---|
   | unit | Passed | 35 | 54857833a200 |
-  | seeds | Passed | 3 | 464d0ecf2ae2 |
+  | seeds | Passed | 3 | 3b3025152a2d |
   | mutants | Passed | 47 | b7d9e3f4390a |
   | fuzz | Passed | 54 | 1df17ffe8fcb |
   | crash | Passed | 24 | 464d0ecf2ae2 |
@@ -457,7 +457,7 @@ sdk-processes: |
 
   With `--only python python-processes --compute-ms 100 --rounds 3 --jobs 40`, each job computes for 100 ms. Processes then finish 19 jobs a second, and threads 10.
 seeds: |
-  `make sweep SEEDS=20000` at commit 464d0ecf2ae2, 2 cores, load average 2.27.
+  `make sweep SEEDS=20000` at commit 3b3025152a2d, 2 cores, load average 2.88.
 
   Seeds 1 to 20,000 broke no invariant.
 slow-start: |
