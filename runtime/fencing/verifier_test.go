@@ -103,6 +103,13 @@ func TestAVerifierFollowsTheKeys(t *testing.T) {
 	if got := v.label(old.Sign(t, v.claims())); got != transport.LabelTokenKey {
 		t.Errorf("a dropped key: %q", got)
 	}
+	// A known key causes no fetch, so only a scheduled one notices its removal.
+	cached := v.key()
+	v.set(func(s *server) { s.keys = []tokentest.Key{tokentest.ECDSA(t, "fourth")} })
+	v.clock.SetTime(v.clock.Now().Add(11 * time.Minute))
+	if got := v.label(cached.Sign(t, v.claims())); got != transport.LabelTokenKey {
+		t.Errorf("a dropped key after a scheduled fetch: %q", got)
+	}
 }
 
 // Keys stay in use for a day of an outage. If they are denied from the start, checks are undecided.
