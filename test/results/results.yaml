@@ -29,13 +29,13 @@ batch-memory: |
   In `make test-memory` at commit 698cf209, a producer with a limit of 512 MiB peaked at 444 MiB. It ran a million jobs in one batch, on a Local and
   on a Memory queue, and 131,000 batches of one job on a Local queue.
 batches: |
-  `make crash FOCUS=TestBatchesSurvive DURATION=2m SEED=282011` at commit 9114b332, 2 cores. Every batch matched.
+  `make crash FOCUS=TestBatchesSurvive DURATION=2m SEED=524911` at commit 7b620296, 2 cores. Every batch matched.
 
   | Queue | Fault | Batches | Jobs stored without an answer |
   |---|---|--:|--:|
-  | Local | Kills | 405 | 54 |
-  | PostgreSQL | Kills | 136 | 66 |
-  | Local, on ext4 | 39 power losses | 656 | 27 |
+  | Local | Kills | 658 | 17 |
+  | PostgreSQL | Kills | 181 | 56 |
+  | Local, on ext4 | 39 power losses | 686 | 18 |
 benchmark: |
   `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|tasks-local|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -runs 3 -write test/results/results.yaml'` at commit 459a32cc2856.
   Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.10. Steal time: 1%.
@@ -258,27 +258,27 @@ console: |
   Over a million waiting jobs, five of eight pages answered within 8 ms. The newest jobs took 110 ms, those of one key 330 ms, and 10,000 dead letters 290 ms.
   The cost of eight open pages to the flow was below the machine's noise.
 crash-local: |
-  `make crash FOCUS=TestKillsUnderLoad DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 4.91.
+  `make crash FOCUS=TestKillsUnderLoad DURATION=2m0s SEED=524911` at commit 7b620296b73c, 2 cores, load average 4.34.
 
-  79 faults in 2m13s. Peak resident memory: producer 71 MiB, worker 45 MiB.
-  Jobs: 35,025 stored, 35,006 confirmed, 19 dead letters, **0 lost**.
-  Reruns: 846, of which 150 followed a success. Overlapping runs on one worker: 0.
+  76 faults in 2m3s. Peak resident memory: producer 69 MiB, worker 44 MiB.
+  Jobs: 36,000 stored, 35,968 confirmed, 32 dead letters, **0 lost**.
+  Reruns: 902, of which 76 followed a success. Overlapping runs on one worker: 0.
 crash-outage: |
-  `make crash FOCUS=TestTheAPIServerIsAway DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 6.10.
+  `make crash FOCUS=TestTheAPIServerIsAway DURATION=2m0s SEED=524911` at commit 7b620296b73c, 2 cores, load average 4.73.
 
-  Jobs: 42,077 stored, 42,051 confirmed, 26 dead letters, **0 lost**.
-  Reruns: 733, of which 11 followed a success. Overlapping runs on one worker: 0.
+  Jobs: 42,062 stored, 42,022 confirmed, 40 dead letters, **0 lost**.
+  Reruns: 859, of which 15 followed a success. Overlapping runs on one worker: 0.
 crash-postgres: |
-  `make crash FOCUS=TestKillsOnASharedQueue DURATION=2m0s SEED=802034` at commit 464d0ecf2ae2, 2 cores, load average 6.64.
+  `make crash FOCUS=TestKillsOnASharedQueue DURATION=2m0s SEED=524911` at commit 7b620296b73c, 2 cores, load average 3.32.
 
-  66 faults in 2m3s. Peak resident memory: producer 60 MiB, worker 42 MiB.
-  Jobs: 11,859 stored, 11,854 confirmed, 5 dead letters, **0 lost**.
-  Reruns: 274, of which 54 followed a success. Overlapping runs on one worker: 0.
+  68 faults in 2m3s. Peak resident memory: producer 66 MiB, worker 42 MiB.
+  Jobs: 5,617 stored, 5,613 confirmed, 4 dead letters, **0 lost**.
+  Reruns: 200, of which 90 followed a success. Overlapping runs on one worker: 0.
 crash-takeover: |
-  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=63979` at commit 459a32cc2856, 2 cores, load average 10.18.
+  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=524911` at commit 7b620296b73c, 2 cores, load average 8.49.
 
-  Takeover time over 35 kills: shortest 362ms, median 716ms, longest 2.246s.
-  Jobs lost: 0 of 26,929.
+  Takeover time over 35 kills: shortest 423ms, median 773ms, longest 963ms.
+  Jobs lost: 0 of 21,589.
 disk: |
   `go test ./runtime/queue/local -run - -bench Space -benchtime 1x` at commit e43fde5b.
 
@@ -374,7 +374,7 @@ nightly: |
   | seeds | Passed | 3 | 3b3025152a2d |
   | mutants | Passed | 47 | b7d9e3f4390a |
   | fuzz | Passed | 54 | 1df17ffe8fcb |
-  | crash | Passed | 24 | 464d0ecf2ae2 |
+  | crash | Passed | 24 | 7b620296b73c |
   | memory | Passed | 60 | 698cf209be32 |
   | soak | Passed | 7 | 52fa7983b211 |
   | lagging-caches | Passed | 16 | 60688154dfe3 |
@@ -399,7 +399,7 @@ nightly: |
   | compat-second-release | Passed | 6 | df951fe3d14e |
   | compat-third-release | Passed | 5 | df951fe3d14e |
   | compat-fourth-release | Not run | | |
-  | upgrade | Passed | 14 | 464d0ecf2ae2 |
+  | upgrade | Passed | 14 | 7b620296b73c |
   | upgrade-first-release | Passed | 12 | 47e3f7ed7a81 |
   | oldest-kubernetes | Passed | 24 | 52ea9f10c20a |
   | helm4 | Passed | 15 | 52fa7983b211 |
@@ -461,25 +461,25 @@ seeds: |
 
   Seeds 1 to 20,000 broke no invariant.
 slow-start: |
-  `make bench-elastic SCENARIO=slow-start ARGS='-seed 1 -scale 1'` at commit 2f6d7de4772c, 2 cores, load average 0.87.
+  `make bench-elastic SCENARIO=slow-start ARGS='-seed 1 -scale 1'` at commit 7b620296b73c, 2 cores, load average 2.13.
 
   Every system completed all 48 jobs, which are 254 seconds of work.
 
   | System | Start | Pod seconds | Simulated | Wait p50 | Simulated | Wait p95 | Simulated | Pod starts | Simulated |
   |---|--:|--:|--:|--:|--:|--:|--:|--:|--:|
-  | WorkerPool, defaults | 31 s | 2236 | 2213 (-1 %) | 32 s | 32 s | 35 s | 34 s | 20 | 20 |
-  | Deployment, KEDA's defaults | 31 s | 6746 |  | 56 s |  | 71 s |  | 20 |  |
-  | WorkerPool, wait target | 31 s | 512 | 522 (+2 %) | 46 s | 46 s | 76 s | 76 s | 8 | 8 |
+  | WorkerPool, defaults | 31 s | 2295 | 2213 (-4 %) | 35 s | 32 s | 36 s | 34 s | 20 | 20 |
+  | Deployment, KEDA's defaults | 31 s | 6801 |  | 56 s |  | 71 s |  | 20 |  |
+  | WorkerPool, wait target | 31 s | 514 | 522 (+2 %) | 46 s | 46 s | 75 s | 76 s | 8 | 8 |
 soak: |
-  `make bench ARGS='-only ^direct-local$$ -soak 30m -write test/results/results.yaml'` at commit 9114b33201b6.
-  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 13.56. Steal time: 3%.
+  `make bench ARGS='-only ^direct-local$$ -soak 30m -write test/results/results.yaml'` at commit 7b620296b73c.
+  Intel(R) Xeon(R) Processor @ 2.00GHz, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 3.34. Steal time: 1%.
 
-  direct-local handled 3,603,484 jobs at 2,000 per second, with a deduplication window of 5m0s. Median resident memory:
+  direct-local handled 3,602,063 jobs at 2,000 per second, with a deduplication window of 5m0s. Median resident memory:
 
   | Process | Second third | Last third | Verdict |
   |---|---|---|---|
-  | producer-0 | 150 MiB | 170 MiB | flat |
-  | worker-1 | 34 MiB | 32 MiB | flat |
+  | producer-0 | 180 MiB | 180 MiB | flat |
+  | worker-1 | 45 MiB | 46 MiB | flat |
 sources: |
   `make bench ARGS='-only "^(source-.*|sidecars-grpc-local)/flood/256B/4w$$" -runs 3 -warm 4 -seconds 2'` at commit e43fde5b, on two cores of an Intel Xeon.
 
