@@ -300,11 +300,13 @@ elastic: |
   | Deployment, tuned | 0 | 0 | 2,100 | 20 s | 47 s | 690 | 3 |
   | Job per message | 0 | 0 | 1,600 | 20 s | 62 s | 1,400 | 3 |
 failover: |
+  `make test-e2e FOCUS=elastic E2E_PROCS=3` at commit b102547ff97b, 2 cores.
+
   | The leader was | Time to the pod | Time to the flow's updated status |
   |---|---:|---:|
-  | Deleted (at commit 459a32cc, on a slower processor) | 3 to 4 s | 4 to 5 s |
-  | Killed | 15 to 17 s | 17 to 30 s |
-  | Partitioned | 16 to 18 s | 26 to 35 s |
+  | Deleted | 1 to 3 s | 2 to 4 s |
+  | Killed | 16 to 17 s | 18 to 23 s |
+  | Partitioned | 16 to 17 s | 18 to 23 s |
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
@@ -383,17 +385,17 @@ nightly: |
   | integration | Passed | 26 | 52ea9f10c20a |
   | chaos | Passed, with 20 minutes of faults | 24 | 5d9eceaf4876 |
   | cluster | Passed | 3 | 52fa7983b211 |
-  | e2e-elastic | 24 of 27 passed on a busy machine. Two faulty specs were corrected, and a timed one needs a quieter machine; all three then passed at 9114b332 | 69 | b73e281266c8 |
-  | e2e-faults | Passed | 50 | 4f18fac53652 |
+  | e2e-elastic | Passed, with `E2E_PROCS=3` | 48 | b102547ff97b |
+  | e2e-faults | Passed, with `E2E_PROCS=3` | 25 | b102547ff97b |
   | e2e-features | Passed | 129 | 4f18fac53652 |
   | sources | Passed | 26 | df951fe3d14e |
   | rabbitmq4 | Passed | 9 | df951fe3d14e |
   | console | Passed | 8 | 04e3b958ec74 |
   | compose | Passed | 4 | 459a32cc2856 |
   | sdk | Passed | 8 | 52fa7983b211 |
-  | examples | Passed | 19 | 6fc24829a84a |
+  | examples | Passed | 12 | b102547ff97b |
   | monitoring | Passed | 3 | df951fe3d14e |
-  | install | Passed | 19 | 459a32cc2856 |
+  | install | Passed | 19 | b102547ff97b |
   | compat | Not run | | |
   | compat-first-release | Passed | 4 | df951fe3d14e |
   | compat-second-release | Passed | 6 | df951fe3d14e |
