@@ -97,7 +97,10 @@ func TestAProducingApp(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "it runs again", func() bool { return b.content("produced") != strconv.Itoa(pid) })
+	testkit.Eventually(t, "it runs again", func() bool {
+		text := b.content("produced") // empty while the app rewrites it
+		return text != "" && text != strconv.Itoa(pid)
+	})
 	last, err := strconv.Atoi(b.content("produced"))
 	if err != nil {
 		t.Fatalf("the app says %q", b.content("produced"))
