@@ -35,7 +35,7 @@ var _ = Describe("The OCR example", Label("ocr"), func() {
 		}
 		Expect(scanner("python3", "generate.py", "report.pdf", strconv.Itoa(pages))).Error().NotTo(HaveOccurred())
 		b.shows(ctx, "workerpool/ocr", "ScalingActive", "True Asleep")
-		Expect(b.pods(ctx, "ocr")).To(BeEmpty())
+		Eventually(b.pods).WithContext(ctx).WithArguments("ocr").Should(BeEmpty())
 
 		By("submitting the document")
 		submitted := make(chan string, 1)
