@@ -300,7 +300,7 @@ elastic: |
   | Deployment, tuned | 0 | 0 | 2,100 | 20 s | 47 s | 690 | 3 |
   | Job per message | 0 | 0 | 1,600 | 20 s | 62 s | 1,400 | 3 |
 failover: |
-  `make test-e2e FOCUS=elastic E2E_PROCS=3` at commit b102547ff97b, 2 cores.
+  `make test-e2e FOCUS=elastic E2E_PROCS=3` at commit b102547ff97b, on two cores of an AMD EPYC.
 
   | The leader was | Time to the pod | Time to the flow's updated status |
   |---|---:|---:|
@@ -387,7 +387,7 @@ nightly: |
   | cluster | Passed | 3 | 52fa7983b211 |
   | e2e-elastic | Passed, with `E2E_PROCS=3` | 48 | b102547ff97b |
   | e2e-faults | Passed, with `E2E_PROCS=3` | 25 | b102547ff97b |
-  | e2e-features | Passed | 129 | 4f18fac53652 |
+  | e2e-features | 95 of 96 specs passed, with `E2E_PROCS=3`. The OCR spec did not wait for a pod to stop; corrected in 9d921d9136a4, it passed three times. | 74 | ba0b8d6418bc |
   | sources | Passed | 26 | df951fe3d14e |
   | rabbitmq4 | Passed | 9 | df951fe3d14e |
   | console | Passed | 8 | 04e3b958ec74 |
@@ -396,11 +396,11 @@ nightly: |
   | examples | Passed | 12 | b102547ff97b |
   | monitoring | Passed | 3 | df951fe3d14e |
   | install | Passed | 19 | b102547ff97b |
-  | compat | Not run | | |
+  | compat | Passed | 2 | 9d921d9136a4 |
   | compat-first-release | Passed | 4 | df951fe3d14e |
   | compat-second-release | Passed | 6 | df951fe3d14e |
   | compat-third-release | Passed | 5 | df951fe3d14e |
-  | compat-fourth-release | Not run | | |
+  | compat-fourth-release | Passed | 3 | 9d921d9136a4 |
   | upgrade | Passed | 14 | 7b620296b73c |
   | upgrade-first-release | Passed | 12 | 47e3f7ed7a81 |
   | oldest-kubernetes | Passed | 24 | 52ea9f10c20a |
