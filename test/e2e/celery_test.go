@@ -35,7 +35,7 @@ const (
 var _ = Describe("The Celery example", Label("celery", "long"), Serial, func() {
 	It("keeps its tasks through a burst from zero, a rollout, a node drain and a killed worker", func(ctx context.Context) {
 		s := newCeleryShop(ctx)
-		s.asleep(ctx)
+		s.sleeps(ctx, "shop")
 
 		By("placing a burst of orders")
 		s.placeOrders(ctx, 50)
@@ -76,7 +76,7 @@ var _ = Describe("The Celery example", Label("celery", "long"), Serial, func() {
 
 		By("returning to zero while a countdown waits")
 		s.inDjango(ctx, "import long_task; long_task.wait_for_file.apply_async(['countdown'], countdown=45)")
-		s.asleep(ctx)
+		s.sleeps(ctx, "shop")
 		Expect(s.mails(ctx, "countdown started on")).To(BeEmpty())
 		s.endLongTask(ctx, "countdown")
 
@@ -134,12 +134,6 @@ func (s *celeryShop) inWeb(ctx context.Context, command ...string) string {
 func (s *celeryShop) inDjango(ctx context.Context, code string) {
 	GinkgoHelper()
 	s.inWeb(ctx, "python3", "manage.py", "shell", "-c", code)
-}
-
-func (s *celeryShop) asleep(ctx context.Context) {
-	GinkgoHelper()
-	s.shows(ctx, "workerpool/shop", "ScalingActive", "True Asleep")
-	Eventually(s.pods).WithContext(ctx).WithArguments("shop").Should(BeEmpty())
 }
 
 // mails returns the rest of each subject that starts with the words.

@@ -34,8 +34,7 @@ var _ = Describe("The OCR example", Label("ocr"), func() {
 			return b.get(ctx, append([]string{"exec", "deployment/scanner", "--"}, command...)...)
 		}
 		Expect(scanner("python3", "generate.py", "report.pdf", strconv.Itoa(pages))).Error().NotTo(HaveOccurred())
-		b.shows(ctx, "workerpool/ocr", "ScalingActive", "True Asleep")
-		Eventually(b.pods).WithContext(ctx).WithArguments("ocr").Should(BeEmpty())
+		b.sleeps(ctx, "ocr")
 
 		By("submitting the document")
 		submitted := make(chan string, 1)

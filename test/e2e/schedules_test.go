@@ -15,13 +15,13 @@ var _ = Describe("A flow with spec.schedules", Label("schedules"), func() {
 	It("wakes a pool at zero, lets it sleep again, and does not delay its own deletion", func(ctx context.Context) {
 		b := newBed(ctx)
 		b.samples(ctx, asleep)
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 		b.configure(ctx, `{"schedules":[{"name":"sweep","everySeconds":60,"payload":"three short words"}]}`)
 		c := b.client(ctx, "watcher", "browse")
 		b.keepsReplicas(ctx, 0, 10*time.Second)
 		Eventually(c.expect).WithContext(ctx).WithArguments(http.StatusOK, http.MethodGet, "status").WithTimeout(3 * time.Minute).
 			Should(ContainSubstring(`"lastState":"confirmed"`))
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 
 		By("deleting the flow while a job of the schedule has no pool")
 		Expect(b.get(ctx, "delete", "workerpool/documents")).Error().NotTo(HaveOccurred())

@@ -75,11 +75,11 @@ func (f *births) after(t time.Time) (first time.Time) {
 }
 
 // sleeps waits until the pool has gone to zero and its workers with it.
-func (b *bed) sleeps(ctx context.Context) {
+func (b *bed) sleeps(ctx context.Context, pool string) {
 	GinkgoHelper()
-	Eventually(b.get).WithContext(ctx).WithArguments("get", "workerpool/documents", "-o", "jsonpath={.spec.replicas}").Should(Equal("0"))
-	Eventually(b.get).WithContext(ctx).WithArguments("get", "pods", "-l", "workpulling.dev/pool=documents", "-o", "name").Should(BeEmpty())
-	b.shows(ctx, "workerpool/documents", "ScalingActive", "True Asleep")
+	Eventually(b.get).WithContext(ctx).WithArguments("get", "workerpool/"+pool, "-o", "jsonpath={.spec.replicas}").Should(Equal("0"))
+	Eventually(b.get).WithContext(ctx).WithArguments("get", "pods", "-l", "workpulling.dev/pool="+pool, "-o", "name").Should(BeEmpty())
+	b.shows(ctx, "workerpool/"+pool, "ScalingActive", "True Asleep")
 }
 
 // waited is the time from the start of the only worker's app to its first job, by the app's own clock.
@@ -114,7 +114,7 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 		// The job is stored after the submitting command has begun and before that says so.
 		var sinceBegun, sinceAccepted, toHandler, waited, beyond []time.Duration
 		for i := range documents {
-			b.sleeps(ctx)
+			b.sleeps(ctx, "documents")
 			r := b.submitThese(ctx, "documents", documents[i:i+1])
 			Eventually(ctx, r.ended).WithPolling(time.Millisecond).Should(Receive(BeNil()))
 			accepted := time.Now()
@@ -127,7 +127,7 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 			beyond = append(beyond, sinceBegun[i]+waited[i])
 			Expect(r.finished(ctx).Redelivered).To(BeZero())
 		}
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 		AddReportEntry("from the start of kubectl exec, which submits, to the pod: " + figures(sinceBegun))
 		AddReportEntry("from its answer to the pod: " + figures(sinceAccepted))
 		AddReportEntry("from its start to the first handler: " + figures(toHandler))
@@ -140,7 +140,7 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 	It("wakes when the operator starts while jobs wait", Serial, func(ctx context.Context) {
 		b := newBed(ctx)
 		b.samples(ctx, asleep)
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 		text, err := kubectl.Get(ctx, "-n", harness.SystemNamespace, "get", "deployment/workpulling", "-o", "jsonpath={.spec.replicas}")
 		Expect(err).NotTo(HaveOccurred())
 		before, err := strconv.Atoi(text)
@@ -152,17 +152,17 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 		Consistently(b.pods).WithContext(ctx).WithArguments("documents").Should(BeEmpty(), "nobody is there to wake it")
 		scaleOperator(ctx, before)
 		r.finished(ctx)
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 	}, SpecTimeout(8*time.Minute))
 
 	It("wakes with the template of before while it is paused", func(ctx context.Context) {
 		b := newBed(ctx)
 		b.samples(ctx, asleep)
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 		b.change(ctx, "workerpool/documents", `{"spec":{"paused":"Enabled","template":{"spec":{"nodeSelector":{"example.com/nowhere":"true"}}}}}`)
 		b.shows(ctx, "workerpool/documents", "Progressing", "False Paused")
 		b.submit(ctx, "documents", 5).finished(ctx)
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 	}, SpecTimeout(6*time.Minute))
 
 	It("stays at zero where it has none, whatever waits", func(ctx context.Context) {
@@ -191,11 +191,11 @@ var _ = Describe("The sample of spec.autoscaling", Label("elastic", "zero"), fun
 			`"--store=http://effects"`, `"--store=http://effects", "--at-least=5s"`)).To(Succeed())
 		b.wait(ctx, "workpullingflow/documents", "Ready")
 		b.tools(ctx)
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 		r := b.submit(ctx, "documents", 48)
 		b.shows(ctx, "workerpool/documents", "ScalingActive", "True AutoscalerActive: the jobs need more workers than spec.autoscaling.maxReplicas allows")
 		b.become(ctx, 2)
 		Expect(r.finished(ctx).Redelivered).To(BeZero())
-		b.sleeps(ctx)
+		b.sleeps(ctx, "documents")
 	}, SpecTimeout(6*time.Minute))
 })
