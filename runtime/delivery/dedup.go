@@ -120,7 +120,7 @@ func (g *ConsumerGroup) enter(now Now, c *Consumer, queue string) *producer {
 	return p
 }
 
-// armIdleTimer sees to it that a sweep comes as long as there is somebody to forget.
+// armIdleTimer keeps the idle timer running while any producer is remembered.
 func (g *ConsumerGroup) armIdleTimer(now Now) {
 	if d := &g.dedup; d.idle > 0 && len(d.entries) > 0 && !d.idleTimer.armed() {
 		g.timers.set(d.idleTimer, now+d.idle)

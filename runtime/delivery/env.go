@@ -57,7 +57,7 @@ func (e *env) finishOp(inFlight *OpID, answered OpID) bool {
 	return true
 }
 
-// fail stops the Controller for good. Only the first failure is reported (I-11).
+// fail stops the Controller permanently. Only the first failure is reported (I-11).
 func (e *env) fail(stage Stage, cause error) {
 	if e.phase == PhaseFailed {
 		return

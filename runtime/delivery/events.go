@@ -262,7 +262,7 @@ type (
 		Results   []queue.JobResult
 		Callbacks bool
 	}
-	// Failed says that the Controller has stopped for good. It is sent at most once (I-11).
+	// Failed says that the Controller has stopped permanently. It is sent at most once (I-11).
 	Failed struct {
 		Stage Stage
 		Cause error

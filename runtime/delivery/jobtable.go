@@ -259,7 +259,7 @@ func (t *jobTable) unloadIdle() {
 	if t.phase != PhaseRunning { // the load expects the jobs that were in memory when it began
 		return
 	}
-	t.backlog.Sweep(t.evict)
+	t.backlog.UnloadIdle(t.evict)
 }
 
 // evict drops the payload of a job that stays in the index, and its id too if it is packed.

@@ -49,7 +49,7 @@ const (
 	taken                              // it left with Take
 	discarded                          // it left with Discard
 	handedOut                          // the caller has had it, and may keep state in it
-	idle                               // the latest Sweep found it in memory
+	idle                               // the latest UnloadIdle found it in memory
 	packedRetry                        // see PackRetry
 )
 

@@ -24,7 +24,7 @@ type indexed[J any] struct {
 	started int64         // the wall time at time 0
 	now     time.Duration // of the latest Release or SetClock
 
-	// The turns since the latest Sweep, and since the latest choice of payloads to read ahead.
+	// The turns since the latest UnloadIdle, and since the latest choice of payloads to read ahead.
 	recentTurns, turnsUnforeseen int
 }
 
@@ -172,9 +172,9 @@ func (b *Backlog[J]) yieldsToUnread(id schedule.ID) bool {
 	return plainRetry && !next.tried() && !next.Indexed()
 }
 
-// Sweep calls unload for each job of the index that the previous Sweep found in memory too. unload
+// UnloadIdle calls unload for each job of the index that its previous call found in memory too. unload
 // must drop the payload. A job that has never left the backlog is packed, and of no further use.
-func (b *Backlog[J]) Sweep(unload func(j J, packed bool)) {
+func (b *Backlog[J]) UnloadIdle(unload func(j J, packed bool)) {
 	b.recentTurns = 0
 	for _, e := range b.resident {
 		switch {
@@ -187,7 +187,7 @@ func (b *Backlog[J]) Sweep(unload func(j J, packed bool)) {
 	}
 }
 
-// UnloadOvertaken calls unload, as Sweep does, for each job that was read beyond the memory for a turn
+// UnloadOvertaken calls unload, as UnloadIdle does, for each job that was read beyond the memory for a turn
 // that another job has taken since. While no job can start, the turn can change without end.
 func (b *Backlog[J]) UnloadOvertaken(unload func(j J, packed bool)) {
 	if len(b.overdrawn) == 0 {
