@@ -137,6 +137,24 @@ def test_a_replacement_after_the_success_points_to_unique(also_captured, caplog)
         client.submit({"page": "b"}, **options)
 
 
+@pytest.mark.parametrize("in_batch", [False, True])
+def test_a_replacement_under_a_full_id_warns_of_the_separate_job(caplog, in_batch):
+    client, key = Client("shop"), f"full-id-{in_batch}"
+    later = read.options(key=key, delay=3600)
+    if in_batch:
+        later.batch(["a"])
+    else:
+        later.submit("a")
+    [first] = client.jobs(key=key)
+    options = {"type": "read", "key": key, "delay": 3600, "replace": True}
+
+    own = client.submit({"page": "b"}, id=f"tenant|{key}", **options)
+    assert "separate job" not in caplog.text
+    separate = client.submit({"page": "b"}, id=first.id, **options)
+    assert f"stored the separate job {separate.id!r}" in caplog.text
+    assert [handle.cancel() for handle in (client.job(first.id), own, separate)] == [True] * 3
+
+
 def test_calls_share_a_job_only_until_it_starts(also_captured, monkeypatch):
     task = read.options(coalesce=5)
     monkeypatch.setattr(time, "time", lambda: 4.99)

@@ -231,7 +231,7 @@ async function store(
     const request = { method: "POST", path: "jobs", headers, body, options };
     const response = await flow.send(request, { jobId: id, signal, deadline, strict: deadline !== undefined });
     const receipt = jsonOf(response) as Receipt;
-    if (replace && !receipt.new && receipt.state === "confirmed") flow.warnNotReplaced(id);
+    if (replace) flow.warnIfNotReplaced(id, receipt);
     // Without an id of the caller's, coalesce goes on to another one.
     if (options.id && !replace && repeatsFailedJob(receipt)) flow.warnNotRun(id, receipt.state, batch);
     return receipt;

@@ -113,6 +113,11 @@ const REPLACE_WARNING_SECONDS = 60;
 export const UNIQUE_ADVICE =
   "to run a task after the last of several changes, use the option unique instead of id and replace, " +
   "or coalesce if the flow's producer is older than 0.7.0";
+// The start of the full id of a job that an SDK has submitted, by itself or as a member of a batch.
+const FULL_ID = /^(\|[^|]+|batches\/[^|]+)\|./;
+const FULL_ID_ADVICE =
+  "leave out the account, as in 17 for |local|17, " +
+  "or correct a member of a batch with Edit and submit again in the console";
 // A token that has just rotated, or a pod that has just started, is accepted a moment later.
 const UNAUTHORIZED_RETRIES = 4;
 
@@ -203,15 +208,15 @@ export class Flow {
     return this.#connection.standIn;
   }
 
-  warnNotReplaced(id: string): void {
-    if (now() < this.#nextReplaceWarning) return;
+  warnIfNotReplaced(id: string, receipt: Receipt): void {
+    const hasSucceeded = !receipt.new && receipt.state === "confirmed";
+    const notReplaced = hasSucceeded || FULL_ID.test(id);
+    if (!notReplaced || now() < this.#nextReplaceWarning) return;
     this.#nextReplaceWarning = now() + REPLACE_WARNING_SECONDS;
-    console.warn(
-      "workpulling: flow %s: job %j has succeeded, so replace stored nothing; %s",
-      this.name,
-      id,
-      UNIQUE_ADVICE,
-    );
+    const text = hasSucceeded
+      ? `job ${JSON.stringify(id)} has succeeded, so replace stored nothing; ${UNIQUE_ADVICE}`
+      : `replace got a full id, and stored the separate job ${JSON.stringify(receipt.id)}; ${FULL_ID_ADVICE}`;
+    console.warn("workpulling: flow %s: %s", this.name, text);
   }
 
   /** Warns once in a process. A test has no slots that could run out. */

@@ -139,3 +139,19 @@ test("a replace after a success points to unique, and warns once a minute", asyn
   assert.match(logged().join("\n"), /^.*job "a" has succeeded.*unique.*\n.*$/);
   await assert.rejects(task.submit(2), { name: "IdReused", problem: "id-reused", message: /option unique/ });
 });
+
+for (const [id, warns] of [
+  ["|local|17", true],
+  ["batches/a-1|a-1-0", true],
+  ["tenant|17", false],
+] as const) {
+  test(`a replace under the id ${id} ${warns ? "warns" : "does not warn"} of a separate job`, async (t) => {
+    const logged = recordWarnings(t);
+    const app = new App("f");
+    const task = app.task("a", (number: number) => number);
+    using jobs = capture(app);
+    const handle = await task.submit(1, { id, replace: true });
+    assert.equal(jobs.submitted.length, 1);
+    assert.equal(logged().join().includes(`stored the separate job "${handle.id}"`), warns);
+  });
+}

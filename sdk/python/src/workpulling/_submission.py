@@ -24,6 +24,12 @@ _UNIQUE_ADVICE = (
     "to run a task after the last of several changes, use the option unique instead of id and replace, "
     "or coalesce if the flow's producer is older than 0.7.0"
 )
+_FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
+"""Matches the start of the full id of a job that an SDK has submitted, by itself or as a member of a batch."""
+_FULL_ID_ADVICE = (
+    "leave out the account, as in 17 for |local|17, "
+    "or correct a member of a batch with Edit and submit again in the console"
+)
 _FEATURE_OF_OPTION = {
     "type": "tasks",
     "batch": "batches",
@@ -128,11 +134,18 @@ def _replace(flow: Flow, request: Request, key: str) -> Steps[Any]:
         answer = yield from _store(flow, request, key)
     except IdReused as error:
         raise IdReused(f"{error}; {_UNIQUE_ADVICE}", problem=error.problem, job_id=key) from None
-    has_succeeded = answer.get("state") == "confirmed" and not answer.get("new")
-    if has_succeeded and time.monotonic() >= flow.next_replace_warning:
-        flow.next_replace_warning = time.monotonic() + _WARNING_SECONDS
-        log.warning("flow %s: replace stored nothing, because job %r has succeeded; %s", flow.name, key, _UNIQUE_ADVICE)
+    if answer.get("state") == "confirmed" and not answer.get("new"):
+        _warn_not_replaced(flow, f"replace stored nothing, because job {key!r} has succeeded; {_UNIQUE_ADVICE}")
+    elif _FULL_ID.match(key):
+        stored = answer["id"]
+        _warn_not_replaced(flow, f"replace got a full id, and stored the separate job {stored!r}; {_FULL_ID_ADVICE}")
     return answer
+
+
+def _warn_not_replaced(flow: Flow, text: str) -> None:
+    if time.monotonic() >= flow.next_replace_warning:
+        flow.next_replace_warning = time.monotonic() + _WARNING_SECONDS
+        log.warning("flow %s: %s", flow.name, text)
 
 
 def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:
