@@ -50,7 +50,7 @@ DURATION ?= 1m
 MINUTES ?= 2
 ARGS ?=
 NODES ?= 1
-RELEASE ?= 0.6.0
+RELEASE ?= 0.7.0
 FULL ?=
 
 ##@ Start here

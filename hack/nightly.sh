@@ -81,6 +81,7 @@ step compat-second-release make compat RELEASE=0.2.0
 step compat-third-release make compat RELEASE=0.3.0
 step compat-fourth-release make compat RELEASE=0.4.0
 step compat-fifth-release make compat RELEASE=0.5.0
+step compat-sixth-release make compat RELEASE=0.6.0
 step upgrade make test-upgrade
 step upgrade-first-release make test-upgrade RELEASE=0.1.0 FOCUS=release
 step upgrade-fifth-release make test-upgrade RELEASE=0.5.0 FOCUS=autoscaling

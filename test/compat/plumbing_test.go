@@ -21,35 +21,7 @@ var openPackages = []string{"./client", "./api/v1alpha1", "./runtime/protocol/v1
 
 // allowedExports has the other packages' additions since the latest release, each with the reason why
 // it cannot be internal. Empty it after a release.
-var allowedExports = map[string]string{
-	"./runtime/delivery.Stats.FailingJobFailure":           "a flow's report is built from this released struct",
-	"./runtime/endpoint.ProducerStats.FailingJobFailure":   "a flow's report is built from this released struct",
-	"./runtime/endpoint.ProducerStats.EvictedResultsTotal": "the metrics are built from this released struct",
-	"./runtime/endpoint.JobPage.Incomplete":                "a list of jobs is built from this released struct",
-	"./runtime/queue.ResultTotals.TrimmedTo":               "a trim answers with this released struct",
-	"./runtime/delivery.Stats.HistoryLoss":                 "a flow's report is built from this released struct",
-	"./runtime/endpoint.ProducerStats.HistoryLoss":         "a flow's report is built from this released struct",
-	"./runtime/delivery.Stats.Waits":                       "a flow's report is built from this released struct",
-	"./runtime/endpoint.ProducerStats.Waits":               "a flow's report is built from this released struct",
-	"./runtime/delivery.ListedJob.Wait":                    "a list of jobs is built from this released struct",
-	"./runtime/endpoint.JobSummary.Wait":                   "a list of jobs is built from this released struct",
-	"./runtime/delivery.Stats.RetryingJobs":                "a flow's report is built from this released struct",
-	"./runtime/endpoint.ProducerStats.RetryingJobs":        "a flow's report is built from this released struct",
-	"./runtime/delivery.(*Controller).MayRetry":            "the endpoint asks this released type about a job",
-	"./runtime/delivery.RunNowRequested.InTurn":            "a retry of many jobs uses this released event",
-	"./runtime/endpoint.(*Producer).RetryEach":             "the job service acts through this released type",
-	"./runtime/endpoint.(*Producer).Erase":                 "the job service acts through this released type",
-	"./runtime/endpoint.(*Producer).MergeOrStore":          "the job service acts through this released type",
-	"./runtime/delivery.(*Controller).Undelivered":         "the endpoint asks this released type about a job",
-	"./runtime/endpoint.ProducerStats.HeldStep":            "a flow's report is built from this released struct",
-	"./runtime/endpoint.ProducerStats.BatchesLag":          "the status of a run is built from this released struct",
-	"./runtime/queue.Eraser":                               "a user's queue may implement it",
-	"./runtime/queue.AuditErase":                           "a user's queue may write this audit line",
-	"./runtime/queue/local.(*Queue).Erase":                 "it implements queue.Eraser",
-	"./runtime/queue/memory.(*Queue).Erase":                "it implements queue.Eraser",
-	"./runtime/queue/postgres.(*Queue).Erase":              "it implements queue.Eraser",
-	"./runtime/transport.VerbErase":                        "a user's authenticator is asked for it",
-}
+var allowedExports = map[string]string{}
 
 // unlistedExports returns the additions outside openPackages for which reasons has none.
 func unlistedExports(module *apidiff.Module, changes []apidiff.Change, reasons map[string]string) (names []string) {
