@@ -63,6 +63,10 @@ const (
 // EnvSocket tells an app where the Unix socket is that its sidecar serves gRPC on.
 const EnvSocket = "WORKPULLING_SOCKET"
 
+// EnvWorkerToken gives an HTTP app the secret that its sidecar sends with each job. Only a run on one
+// machine sets it, because a pod does not share its loopback address with other programs.
+const EnvWorkerToken = "WORKPULLING_WORKER_TOKEN"
+
 // Identity.
 const (
 	// TokenAudience is the only audience whose tokens the runtime accepts.

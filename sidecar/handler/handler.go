@@ -40,6 +40,8 @@ const (
 	// headerLastAttempt is sent with the last counted attempt that the flow allows. It has the prefix
 	// of headerFlow for the same reason.
 	headerLastAttempt = "X-Workpulling-Last-Attempt"
+	// headerWorkerToken proves to the app that a job comes from its own sidecar.
+	headerWorkerToken = "Workpulling-Worker-Token"
 	// headerResultOmitted says why a success has no result.
 	headerResultOmitted = "Workpulling-Result-Omitted"
 
@@ -81,6 +83,8 @@ type HTTP struct {
 	// OutcomeOfStatus returns Rejected or Delayed for a status that the pool gives that meaning, and
 	// otherwise 0. Set it before the first call of a method.
 	OutcomeOfStatus func(status int) protocol.Outcome
+	// WorkerToken, if set, is sent with each job. Set it before the first call of a method.
+	WorkerToken string
 	// Log receives warnings about the app's answers. Set it before the first call of a method.
 	Log logr.Logger
 

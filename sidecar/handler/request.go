@@ -94,6 +94,9 @@ func (c *connection) appendHead(to []byte, d *protocol.Delivery) (head []byte, o
 	if flow := c.handler.flow; flow != "" {
 		to = appendHeader(to, headerFlow, Attribute(flow))
 	}
+	if token := c.handler.WorkerToken; token != "" {
+		to = appendHeader(to, headerWorkerToken, token)
+	}
 	if n := len(d.Job.Checkpoint); n > 0 {
 		to = appendHeader(to, headerCheckpointBytes, strconv.Itoa(n))
 	}

@@ -32,6 +32,7 @@ type app struct {
 	statuses     atomic.Pointer[map[int]protocol.Outcome] // the pool's outcomes for HTTP statuses
 	streaming    atomic.Bool
 	listening    atomic.Bool  // the app's port answered at the last check
+	down         atomic.Bool  // a supervised app has no process, so whatever listens on its port is another program
 	holds        atomic.Int32 // the app gets no jobs while this is above 0
 	onLateAnswer func()
 	portCheck    chan struct{}
@@ -122,9 +123,11 @@ func (a *app) syncProbes() {
 	}
 }
 
-// reachable returns nil if the app listens on its port or has a stream open.
+// reachable returns nil if the app runs, and listens on its port or has a stream open.
 func (a *app) reachable() error {
 	switch {
+	case a.down.Load():
+		return errors.New("the app is not running")
 	case a.streaming.Load() && !a.streams.Ready():
 		return errors.New("the app has no stream open")
 	case !a.streaming.Load() && !a.listening.Load():

@@ -36,6 +36,8 @@ type Options struct {
 	ControlAddress, HealthAddress, MetricsAddress string
 	// AppHost is where the app listens ("127.0.0.1").
 	AppHost string
+	// WorkerToken, if set, is sent with each job over HTTP, so that the app can refuse other callers.
+	WorkerToken string
 	// Probes are the probes that the app must pass before it gets jobs, in the format of the variable
 	// WORKPULLING_PROBES; empty for none. Prober runs them, against AppHost if it is nil. ProbeSocket
 	// receives the results of those that run in the app's container.
@@ -50,7 +52,8 @@ type Options struct {
 	// StopTimeout bounds the drain after SIGTERM (20 s), unless the pod's drain has more time left.
 	StopTimeout time.Duration
 	// App is set by a caller that supervises the app. StopTimeout is then the deadline of its jobs,
-	// after which the sidecar calls Stop. It serves the app until Stop returns.
+	// after which the sidecar calls Stop. It serves the app until Stop returns. The app gets jobs only
+	// between the calls of Sidecar.AppStarted and Sidecar.AppExited.
 	App interface{ Stop() }
 }
 

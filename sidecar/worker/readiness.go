@@ -33,9 +33,17 @@ func (s *Sidecar) Ready() error {
 	return s.worker.RunningSetError()
 }
 
-// AppExited makes the app pass its probes again. A caller that supervises the app calls it, so that
-// the sidecar cannot miss a restart between two checks of the app's port.
+// AppStarted tells the sidecar that the process of Options.App exists.
+func (s *Sidecar) AppStarted() {
+	s.app.down.Store(false)
+	s.app.checkPortNow()
+	s.syncWorker()
+}
+
+// AppExited holds jobs back until AppStarted, and makes the app pass its probes again. A caller that
+// supervises the app calls it, so that the sidecar cannot miss a restart between two checks of the app's port.
 func (s *Sidecar) AppExited() {
+	s.app.down.Store(true)
 	s.app.probes.Reset()
 	s.app.checkPortNow()
 	s.syncWorker()

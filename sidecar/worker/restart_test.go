@@ -46,6 +46,8 @@ func TestNoJobStartsWhileAHungAppIsKilled(t *testing.T) {
 	if !killed {
 		t.Fatal("the app was not killed")
 	}
+	r.wantJobsHeld(t)
+	r.sidecar.Load().AppStarted()
 	testkit.Eventually(t, "jobs start again", func() bool { return r.app.started("next") > 0 })
 }
 

@@ -235,6 +235,8 @@ func (s *Sidecar) buildWorker(leftRuns []endpoint.LeftRun, probes []runtimeconfi
 		drain:           s.drainTracker,
 		drainSignal:     func() string { return s.document.Load().Value.DrainSignal },
 	})
+	s.app.http.WorkerToken = s.options.WorkerToken
+	s.app.down.Store(s.options.App != nil)
 	s.limitResultMemory()
 	prober := cmp.Or(s.options.Prober, &appprobe.Prober{Host: s.options.AppHost})
 	s.app.probes = appprobe.NewMonitor(s.options.Log.WithName("probes"), probes, prober.Run, s.syncWorker)

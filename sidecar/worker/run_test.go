@@ -237,6 +237,9 @@ func (r *rig) run() {
 		s, err := worker.New(r.Options)
 		if err == nil {
 			r.sidecar.Store(s)
+			if r.App != nil {
+				s.AppStarted()
+			}
 			err = s.Run(ctx)
 		}
 		r.ended <- err

@@ -45,6 +45,7 @@ type app struct {
 	say           func(format string, args ...any)
 	clock         clock.Clock
 	random        func() float64
+	started       func() // called when a process of the app exists; may be nil
 	exited        func() // called before each restart; may be nil
 	// killIfHung is worker.Sidecar.KillAppIfHung; may be nil.
 	killIfHung func(kill func()) bool
@@ -111,6 +112,9 @@ func (a *app) once(ctx context.Context) error {
 	began := a.clock.Now()
 	a.since.Store(&began)
 	defer a.since.Store(nil)
+	if a.started != nil {
+		a.started()
+	}
 	ended := make(chan error, 1)
 	go func() { ended <- command.Wait() }()
 	defer a.guard.end(group)

@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -199,10 +200,13 @@ func (p *poolPlan) drain() time.Duration {
 func (p *poolPlan) name(replica int) string { return p.Name + "-" + strconv.Itoa(replica) }
 
 // environment is that of a replica whose app is to listen on port, or to open its stream to socket.
+// Every local program can reach a port, so an app that listens gets a new secret.
 func (p *poolPlan) environment(set *manifest.Set, inherited []string, replica, port int, socket, intake string) (*environment, error) {
 	own := []string{"PORT=" + strconv.Itoa(port), "HOSTNAME=" + p.name(replica), EnvIntake + "=" + intake}
 	if p.streams() {
 		own = append(own, runtimeconfig.EnvSocket+"="+socket)
+	} else {
+		own = append(own, runtimeconfig.EnvWorkerToken+"="+rand.Text())
 	}
 	return p.environ(set, inherited, p.name(replica), p.Namespace, "default", own)
 }

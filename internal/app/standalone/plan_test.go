@@ -94,9 +94,10 @@ func TestPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	token, _ := e.lookup("WORKPULLING_WORKER_TOKEN")
 	want := []string{
 		"GIVEN=by hand", "GREETING=hello packers-1", "HOSTNAME=packers-1", "KEY=k1", "LEVEL=low", "MEMORY=64", "NAME=packers-1",
-		"PATH=/bin", "PORT=20001", "S_LEVEL=high", "TIER=back", "WORKPULLING_INTAKE_SOCKET=/intake.sock",
+		"PATH=/bin", "PORT=20001", "S_LEVEL=high", "TIER=back", "WORKPULLING_INTAKE_SOCKET=/intake.sock", "WORKPULLING_WORKER_TOKEN=" + token,
 	}
 	if diff := cmp.Diff(want, slices.Sorted(slices.Values(e.pairs()))); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)

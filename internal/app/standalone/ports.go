@@ -63,4 +63,4 @@ func free(port int) bool {
 }
 
 // errPortTaken says that an app cannot be started yet.
-var errPortTaken = errors.New("waits: another program listens on its port")
+var errPortTaken = errors.New("waits, and so do its jobs: another program listens on its port")

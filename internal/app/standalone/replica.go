@@ -93,6 +93,7 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 	if err != nil {
 		return nil, err
 	}
+	options.WorkerToken, _ = environment.lookup(runtimeconfig.EnvWorkerToken)
 	options.Prober = &appprobe.Prober{Host: loopback, Dir: pool.dir, Env: environment.pairs()}
 	if options.Probes, err = pool.replicaProbes(port, environment); err != nil {
 		return nil, err
@@ -106,6 +107,7 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 	w.app = &app{
 		name: name, launcher: pool.launcher, argv: pool.argv(environment), environ: environment.pairs(), dir: pool.dir, port: port, grace: pool.grace,
 		output: out, guard: r.guard, say: r.Screen.warn, clock: r.Clock, random: r.random, outdated: make(chan struct{}, 1),
+		started:    func() { w.sidecar().AppStarted() },
 		exited:     func() { w.sidecar().AppExited() },
 		killIfHung: func(kill func()) bool { return w.sidecar().KillAppIfHung(kill) },
 	}

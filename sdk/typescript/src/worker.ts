@@ -1,5 +1,6 @@
 // The worker: a request listener that passes the sidecar's requests to a handler.
 
+import { timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { types } from "node:util";
@@ -61,6 +62,7 @@ const SHUTDOWN_MS = 3000;
 // The code after run has this long. An open database pool would otherwise keep the process until it is killed.
 const CLEANUP_MS = 2000;
 const SIDECAR_ADDRESSES = ["127.0.0.1", "::1", "::ffff:127.0.0.1"];
+const TOKEN_HEADER = "workpulling-worker-token";
 const SERVER_OPTIONS = {
   // After a handler has blocked the event loop, these timeouts would close connections whose jobs are still unread.
   keepAliveTimeout: 0,
@@ -79,6 +81,8 @@ export class HttpWorker implements Worker {
   readonly #routeOf: (job: Job) => Route;
   readonly #options: LifecycleOptions;
   readonly #limitSender = new LimitSender();
+  // `workpulling run` sets it, because there every local program can reach the port.
+  readonly #token = Buffer.from(process.env.WORKPULLING_WORKER_TOKEN ?? "");
   #starting?: Promise<unknown>;
   #started = false;
 
@@ -129,7 +133,8 @@ export class HttpWorker implements Worker {
         fail();
       }
     };
-    const refusal = refusalOf(request);
+    const refusal = refusalOf(request, this.#token);
+    Reflect.deleteProperty(request.headers, TOKEN_HEADER); // handlers log job.headers, and pass them on
     if (refusal) send(refusal);
     else
       read(
@@ -245,8 +250,13 @@ function describeFailure(error: Error, job: Attempt, route?: Route): Answer {
   return { ...textAnswer(status, reportOf(error)), headers, error };
 }
 
-/** Returns the answer to a request that is no job, or whose payload is gone. */
-function refusalOf(request: IncomingMessage): Answer | undefined {
+function hasToken(request: IncomingMessage, token: Buffer): boolean {
+  const given = Buffer.from(String(request.headers[TOKEN_HEADER] ?? ""));
+  return given.length === token.length && timingSafeEqual(given, token);
+}
+
+/** Returns the answer to a request that is no job of the worker's sidecar, or whose payload is gone. */
+function refusalOf(request: IncomingMessage, token: Buffer): Answer | undefined {
   const { headers, method } = request;
   // An app's own port may be public, and a job makes the worker send requests to the job's URL.
   if (
@@ -258,6 +268,9 @@ function refusalOf(request: IncomingMessage): Answer | undefined {
   }
   if (method !== "POST" || !headers["ce-workpullingmessageid"] || !headers["workpulling-job-url"]) {
     return textAnswer(method === "GET" ? 200 : 400, "this is a worker; submit jobs to its flow");
+  }
+  if (token.length > 0 && !hasToken(request, token)) {
+    return textAnswer(403, "this worker takes jobs only from its own sidecar; submit jobs to its flow");
   }
   if (request.readableEnded && !("body" in request)) {
     return textAnswer(500, "the app has read the request before the worker; turn body parsing off for this route");

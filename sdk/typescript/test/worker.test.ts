@@ -42,6 +42,30 @@ test("what a handler throws is the outcome", async (t) => {
   assert.equal((await fetch(url, { method: "POST" })).status, 400);
 });
 
+test("a worker with a token takes jobs only with it, and no handler sees it", async (t) => {
+  t.after(() => delete process.env.WORKPULLING_WORKER_TOKEN);
+  for (const [variable, sent, want] of [
+    ["secret", "secret", 200],
+    ["secret", undefined, 403],
+    ["secret", "", 403],
+    ["secret", "secreT", 403],
+    ["secret", "secrets", 403],
+    ["", "secret", 200], // an app that was started outside the run
+    ["", undefined, 200],
+  ] as const) {
+    process.env.WORKPULLING_WORKER_TOKEN = variable;
+    const { listener } = worker((_, { headers }) => headers);
+    for (const app of [listener, express().use(express.json()).all("/", listener)]) {
+      const url = `http://${await listen(t, createServer(app))}`;
+      const headers = sent === undefined ? job : { ...job, "workpulling-worker-token": sent };
+      const response = await fetch(url, { method: "POST", headers });
+      assert.equal(response.status, want, `${variable} and ${sent}`);
+      assert.doesNotMatch(await response.text(), /secret/);
+      assert.equal((await fetch(url)).status, 200, "a probe needs no token");
+    }
+  }
+});
+
 test("any answer can ask for a fresh worker", async (t) => {
   let [asks, outcome]: [boolean, unknown] = [false, undefined];
   const handler = (_: unknown, { replaceWorker }: Job) => {
