@@ -302,3 +302,27 @@ def test_a_forked_child_leaves_its_parents_connection_alone(server, caller):
     caller.submit(3)
     first, second, third = (request.peer for request in server.seen)
     assert first == third != second
+
+
+@pytest.mark.parametrize("server", ["https"], indirect=True)
+def test_a_tls_context_from_before_gevents_patch_is_replaced(server, monkeypatch):
+    """Gunicorn's gevent workers patch ssl after the fork, when a preloaded app may already have submitted."""
+    wrapped = []
+
+    class PatchedContext(ssl.SSLContext):
+        def wrap_socket(self, connection, **options):
+            wrapped.append(options["server_hostname"])
+            return super().wrap_socket(connection, **options)
+
+    def create_patched_context(cadata):
+        context = PatchedContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(cadata=cadata)
+        return context
+
+    with Client("f", retry_for=0, **server.location) as client:
+        client.submit(1)
+        monkeypatch.setattr(ssl, "SSLContext", PatchedContext)
+        monkeypatch.setattr(ssl, "create_default_context", create_patched_context)
+        client.submit(2)
+        client.submit(3)
+    assert wrapped == ["127.0.0.1"]

@@ -176,8 +176,8 @@ class _Connection(abc.ABC, Generic[Transport]):
         self._transports: list[Transport] = []
         self._idle: list[Transport] = []  # those with the current CA that carry no request
         self._owner: object = None
-        self._ca: str | None = None
         self._tls: ssl.SSLContext | None = None
+        self._tls_inputs: tuple[str | None, type] | None = None
 
     def _claim(self, owner: object) -> None:
         """owner is the process or event loop that can use the connections."""
@@ -203,8 +203,10 @@ class _Connection(abc.ABC, Generic[Transport]):
         ca = _read(address.ca_file) if address.ca_file else None
         with self._lock:
             self._claim(owner)  # again, because the loop of another thread may have used the client meanwhile
-            if self._tls is None or ca != self._ca:
-                self._tls, self._ca, self._idle = _tls(address, ca), ca, []
+            # gevent replaces the class, as in Gunicorn's workers. An earlier context cannot wrap its sockets.
+            tls_inputs = (ca, ssl.SSLContext)
+            if self._tls is None or tls_inputs != self._tls_inputs:
+                self._tls, self._tls_inputs, self._idle = _tls(address, ca), tls_inputs, []
             idle = self._idle
             if not idle:
                 idle.append(self._new_transport(address, self._tls))
