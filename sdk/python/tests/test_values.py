@@ -7,19 +7,26 @@ import datetime
 import decimal
 import enum
 import json
+import os
 import random
+import re
 import sys
 import uuid
-from typing import Annotated, Any, Literal, TypedDict
+import zoneinfo
+from collections.abc import Iterable
+from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 
 import pydantic
 import pytest
 
-from workpulling import App, Job, Reject
-from workpulling.testing import run_job
+from workpulling import App, Client, InvalidRequest, Job, Reject, ResultUnavailable, worker
+from workpulling.testing import capture, run_job
 
 EMPTY = object()
 NOON = datetime.datetime(2030, 1, 2, 12, tzinfo=datetime.UTC)
+BERLIN = zoneinfo.ZoneInfo("Europe/Berlin")
+REPEATED = datetime.datetime(2027, 10, 31, 2, 30, tzinfo=BERLIN)
+SKIPPED = datetime.datetime(2027, 3, 28, 2, 30, tzinfo=BERLIN)
 
 
 @dataclasses.dataclass
@@ -45,12 +52,43 @@ class Row(TypedDict):
     when: Any
 
 
+class Point(NamedTuple):
+    x: int
+    y: int
+
+
+class Markup(str):
+    pass
+
+
+class Form(dict):
+    """Like Django's QueryDict, it holds a list for each key, and shows the last member."""
+
+    getlist = dict.get
+
+    def items(self):
+        return [(key, self.getlist(key)[-1]) for key in self]
+
+
+class Booking(pydantic.BaseModel):
+    at: datetime.datetime
+    price: decimal.Decimal = 0
+
+
 def echo(annotation, received):
     def function(value):
         received.append(value)
         return value
 
     function.__annotations__ = {} if annotation is EMPTY else {"value": annotation, "return": annotation}
+    return App("shop").task(function)
+
+
+def returning(annotation, value):
+    def function():
+        return value
+
+    function.__annotations__ = {} if annotation is EMPTY else {"return": annotation}
     return App("shop").task(function)
 
 
@@ -115,26 +153,83 @@ def test_other_values_arrive_equal_or_need_pydantic(has_pydantic, annotation, va
 
 
 @pytest.mark.parametrize(
+    ("annotation", "value", "want"),
+    [
+        (EMPTY, {"rows": [(1, "a")]}, {"rows": [[1, "a"]]}),
+        (EMPTY, Point(1, 2), [1, 2]),
+        (EMPTY, collections.defaultdict(list, a=[1]), {"a": [1]}),
+        (EMPTY, Form(a=["b"]), {"a": "b"}),
+        (EMPTY, [Colour.RED, Markup("a")], ["red", "a"]),
+        (list[int], (1,), [1]),
+        (tuple[float, ...], [1], (1.0,)),
+        (Point, (1, 2), Point(1, 2)),
+        (set[int], frozenset({1}), {1}),
+        (decimal.Decimal, 0, decimal.Decimal(0)),
+        (Iterable[decimal.Decimal], [10**30], [decimal.Decimal(10**30)]),
+        (str, "\ufeffa", "\ufeffa"),
+    ],
+)
+def test_an_ordinary_value_arrives_as_the_annotations_type(annotation, value, want):
+    received = []
+    result = run_job(echo(annotation, received), {"value": value}).result
+    assert repr([*received, result, run_job(returning(annotation, value), {}).result]) == repr([want] * 3)
+
+
+@pytest.mark.parametrize("at", [REPEATED, REPEATED.replace(fold=1), SKIPPED], ids=["first", "second", "skipped"])
+@pytest.mark.parametrize(
+    ("annotation", "wrap", "unwrap"),
+    [
+        (datetime.datetime | None, lambda at: at, lambda at: at),
+        (Parcel, Parcel, lambda parcel: parcel.sent),
+        (Booking, lambda at: Booking(at=at), lambda booking: booking.at),
+        (set[datetime.datetime], lambda at: {at}, min),
+        (dict[datetime.datetime, int], lambda at: {at: 1}, min),
+    ],
+)
+def test_a_datetime_keeps_its_instant_and_offset_when_the_clocks_change(at, annotation, wrap, unwrap):
+    def function(value: annotation) -> annotation:
+        assert unwrap(value).isoformat() == at.isoformat()
+        return wrap(at)
+
+    assert unwrap(run_job(App("shop").task(function), {"value": wrap(at)}).result).isoformat() == at.isoformat()
+
+
+def test_numpys_scalars_arrive_as_numbers_and_its_arrays_are_refused():
+    numpy = pytest.importorskip("numpy")
+    scalars = [numpy.int64(1), numpy.bool_(True), numpy.float32(0.5)]
+    assert repr(run_job(echo(EMPTY, []), {"value": scalars}).result) == "[1, True, 0.5]"
+    assert run_job(echo(tuple[int, bool, float], []), {"value": scalars}).result == (1, True, 0.5)
+    for value in (numpy.array([1]), numpy.datetime64(1, "ns")):
+        with pytest.raises(TypeError, match="would arrive as"):
+            echo(EMPTY, []).submit(value)
+
+
+@pytest.mark.parametrize(
     ("annotation", "value", "fault"),
     [
-        (EMPTY, [(1, 2)], r"value\[0\] of type tuple would arrive as list"),
-        (EMPTY, {1}, "type set"),
+        (EMPTY, [(1, NOON)], r"value\[0\]\[1\] of type datetime would arrive as str"),
+        (EMPTY, Form(a=["b", "c"]), "only one value for each key"),
+        (EMPTY, {1}, "the set at value; convert the value, or annotate"),
         (EMPTY, {"a": {1: 2}}, "value.a would arrive with other keys"),
         (EMPTY, NOON, "datetime would arrive as str"),
         (EMPTY, decimal.Decimal(1), "Decimal would arrive as str"),
         (EMPTY, Parcel(NOON, "a"), "Parcel would arrive as dict"),
         (EMPTY, Order(Number=1), "Order would arrive as dict"),
-        (EMPTY, b"a", "type bytes"),
-        (float, float("nan"), "Out of range"),
-        (tuple[float], (float("inf"),), "Out of range"),
+        (EMPTY, b"a", "the bytes at value"),
+        (float, float("nan"), "the float at value, which is not finite"),
+        (tuple[float], (float("inf"),), "not finite"),
         (int, "1", "does not fit int"),
         (bool, 1, "does not fit bool"),
-        (list[int], (1,), "tuple would arrive as list"),
+        (set[int], [1, 1], "list would arrive as set"),
+        (float, decimal.Decimal(1), "value of type Decimal"),
+        (decimal.Decimal, 0.5, "float would arrive as Decimal"),
+        (tuple[float], (2**53 + 1,), "int would arrive as float"),
         (tuple[int], (True,), "bool would arrive as int"),
         (tuple[int], ("1",), "str would arrive as int"),
         (Row, {"when": NOON}, "value.when of type datetime"),
-        (Parcel, Parcel(NOON, note=(1,)), "value.note of type tuple"),
-        (Login, Login(token="secret"), "value.token would arrive with another value"),
+        (Parcel, Parcel(NOON, note=NOON), "value.note of type datetime"),
+        (Login, Login(token="secret"), "the SecretStr at value.token; .* get_secret_value"),
+        (str, pydantic.SecretStr("secret"), "the SecretStr at value; .* get_secret_value"),
         (Annotated[int, pydantic.Field(gt=0)], 0, "greater than 0"),
         (asyncio.Lock, asyncio.Lock(), "cannot travel as JSON"),
         (Job, None, "current_job"),
@@ -156,6 +251,11 @@ def test_any_value_arrives_equal_or_is_refused(has_pydantic):
         members = [make(depth - 1) for _ in range(chance.randrange(3))]
         return chance.choice([members, tuple(members), {chance.choice(["a", 1, True, None]): m for m in members}])
 
+    def shape(value):
+        if isinstance(value, dict):
+            return {key: shape(member) for key, member in value.items()}
+        return [shape(member) for member in value] if isinstance(value, list | tuple) else value
+
     for annotation in [EMPTY, list, dict[str, Any], *[tuple, dict[int, Any], list[int | bytes]] * has_pydantic]:
         codec = echo(annotation, [])._codec
         for value in (make(3) for _ in range(1000)):
@@ -165,14 +265,179 @@ def test_any_value_arrives_equal_or_is_refused(has_pydantic):
                 counts["refused"] += 1
             else:
                 counts["sent"] += 1
-                assert repr(codec.decode_call(body)) == repr({"value": value})
+                assert repr(shape(codec.decode_call(body))) == repr(shape({"value": value}))
     assert min(counts["refused"], counts["sent"]) > 100
 
 
-def test_a_result_that_would_change_is_reported_once(caplog):
-    task = App("shop").task(lambda: (1, 2), name="pair")
-    assert [run_job(task, {}).result for _ in range(2)] == [[1, 2]] * 2
-    assert ["result of type tuple would arrive as list" in text for text in caplog.messages] == [True]
+class Customer(pydantic.BaseModel):
+    name: str = "ana"
+
+
+class Member(Customer):
+    level: int = 1
+
+
+class Invoice(pydantic.BaseModel):
+    customer: Customer
+
+
+class Anything(pydantic.BaseModel):
+    value: Any = pydantic.Field(serialization_alias="Value")
+
+
+class Wrapped(Login):
+    @pydantic.model_serializer(mode="wrap")
+    def wrap(self, write):
+        return {"data": write(self)}
+
+
+class Revealed(Login):
+    @pydantic.field_serializer("token", when_used="json")
+    def reveal(self, token):
+        return token.get_secret_value()
+
+
+class Aliased(pydantic.BaseModel):
+    user_id: int = pydantic.Field(default=0, serialization_alias="userId")
+
+
+class Embedded(pydantic.BaseModel):
+    text: pydantic.Json[dict]
+
+
+class Computed(pydantic.BaseModel):
+    number: int
+
+    @pydantic.computed_field
+    def twice(self) -> int:
+        return 2 * self.number
+
+
+class Closed(Computed, extra="forbid"):
+    pass
+
+
+class Hiding(Customer):
+    token: pydantic.SecretStr | None = pydantic.Field(default=None, exclude=True)
+    _handle: object = pydantic.PrivateAttr(default_factory=object)
+
+
+class Normalised(pydantic.BaseModel):
+    path: Annotated[str, pydantic.AfterValidator(lambda path: f"/srv/{path}")]
+
+
+@pytest.mark.parametrize(
+    ("model", "want"),
+    [
+        (Aliased(user_id=7), {"userId": 7}),
+        (Anything(value=NOON), {"Value": "2030-01-02T12:00:00Z"}),
+        (Anything(value=Member()), {"Value": {"name": "ana", "level": 1}}),
+        (Embedded(text='{"a":1}'), {"text": '{"a":1}'}),
+        (Closed(number=1), {"number": 1}),
+        (Computed(number=1), {"number": 1, "twice": 2}),
+        (Hiding(token="hunter2"), {"name": "ana"}),
+        (Invoice(customer=Hiding(token="hunter2")), {"customer": {"name": "ana"}}),
+        (Normalised(path="a"), {"path": "/srv/a"}),
+        (Revealed(token="hunter2"), {"token": "hunter2"}),
+        (Login(token=""), {"token": ""}),
+    ],
+)
+def test_a_payload_has_the_json_that_its_model_describes(model, want, caplog):
+    with capture() as jobs:
+        Client("f").submit([model])
+    assert (jobs.submitted[0].payload, caplog.messages) == ([want], [])
+
+
+@pytest.mark.parametrize(
+    ("value", "fault"),
+    [
+        (Login(token="hunter2"), r"the SecretStr at \w+.a.token; .* get_secret_value"),
+        (pydantic.SecretStr("hunter2"), r"the SecretStr at \w+.a; .* get_secret_value"),
+        (Anything(value={1: [pydantic.SecretBytes(b"hunter2")]}), r"the SecretBytes at \w+.a.value\[\*\]\[0\]"),
+        (pydantic.RootModel[set[pydantic.SecretStr]]({"hunter2"}), r"the SecretStr at \w+.a\[0\]"),
+        (Wrapped(token="hunter2"), r"the SecretStr at \w+.a.data.token"),
+        (Anything(value=float("nan")), r"the float at \w+.a.Value, which is not finite"),
+        (Invoice(customer=Member()), r"the field \w+.a.customer.level, .* declare Member"),
+    ],
+)
+def test_data_that_json_would_lose_is_refused_on_every_way(value, fault):
+    value, task, client = {"a": value}, echo(EMPTY, []), Client("shop")
+    calls = [client.submit, task.submit, lambda value: run_job(worker(lambda _: 1), value)]
+    with capture(task._app) as jobs:
+        for call in calls:
+            with pytest.raises(TypeError, match=fault) as raised:
+                call(value)
+            assert "hunter2" not in str(raised.value)
+        for submitter in (client, task):
+            with pytest.raises(InvalidRequest, match=fault):
+                raise next(submitter.map([value]))
+        with pytest.raises((TypeError, InvalidRequest), match=fault):
+            task.batch([value])
+    assert not jobs.submitted
+    for outcome in (run_job(worker(lambda _: value), 1), run_job(returning(EMPTY, value), {})):
+        assert (outcome.state, outcome.result) == ("confirmed", None)
+        assert re.search(fault, str(outcome.error))
+
+
+def test_a_handler_rejects_a_key_that_its_model_writes_but_does_not_read():
+    def handler(payload: list[Aliased]):
+        return payload[0].user_id
+
+    assert "writes userId, but does not read it" in str(run_job(worker(handler), [Aliased(user_id=7)]).error)
+    assert run_job(worker(handler), [{"user_id": 7}]).result == 7
+
+
+def test_a_payload_keeps_a_path_and_a_byte_order_mark(tmp_path):
+    (tmp_path / "a").touch()
+    with os.scandir(tmp_path) as entries:
+        assert run_job(worker(lambda payload: payload), list(entries)).result == [str(tmp_path / "a")]
+    assert run_job(worker(lambda payload: payload), "\ufeffa").result == "\ufeffa"
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (EMPTY, {1: "a"}),
+        (EMPTY, [NOON]),
+        (Login, Login(token="hunter2")),
+        (Login, {"token": pydantic.SecretStr("hunter2")}),
+        (Customer, Member()),
+        (Aliased, Aliased(user_id=7)),
+    ],
+)
+def test_a_result_that_would_change_is_omitted_every_time(annotation, value):
+    task = returning(annotation, value)
+    with capture(task._app):
+        for handle in (task.submit(), task.submit()):
+            with pytest.raises(ResultUnavailable):
+                handle.result()
+            assert handle.status().state == "confirmed"
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "want"),
+    [
+        (list[Booking], [{"at": NOON}], [Booking(at=NOON)]),
+        (decimal.Decimal, "0.10", decimal.Decimal("0.10")),
+        (dict[int, str], {"1": "a"}, {1: "a"}),
+    ],
+)
+def test_a_result_is_converted_to_its_annotation(annotation, value, want):
+    assert run_job(returning(annotation, value), {}).result == want
+
+
+def test_a_result_leaves_out_what_its_model_hides():
+    result = run_job(returning(Hiding, Hiding(name="bo", token="hunter2")), {}).result
+    assert (result.name, result.token) == ("bo", None)
+
+
+def test_a_result_of_another_type_is_stored_for_readers_that_do_not_convert_it():
+    task = returning(int, "one")
+    with capture(task._app):
+        handle = task.submit()
+        with pytest.raises(ResultUnavailable, match="returns another type"):
+            handle.result()
+        assert Client("shop").job(handle.id).result() == "one"
 
 
 def test_an_omitted_result_names_only_what_its_annotation_cannot_convert():

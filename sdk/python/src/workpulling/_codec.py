@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ._errors import Reject
+from ._losses import is_model, is_secret, loss, member_path, secret_at
 
 JSON = "application/json"
 TEXT = "text/plain; charset=utf-8"
@@ -25,10 +26,21 @@ Decoder = Callable[[bytes, str], object]
 """Takes a body and its content type."""
 
 
-def plain(value: Any) -> object:
+class ValueChanged(TypeError):
+    """A value would not arrive as it is. The message has the place and the remedy, but no content."""
+
+
+class _Loss(TypeError):
+    """A model's JSON lacks the part that the message names."""
+
+
+def plain(value: Any, path: str = "") -> object:
     """Returns what stands in JSON for a value of another type."""
     if hasattr(value, "model_dump"):
-        return value.model_dump(mode="json", by_alias=True)  # a model is validated by its aliases
+        written = value.model_dump(mode="json", by_alias=True)  # a model is validated by its aliases
+        if lost := loss(value, written, path or type(value).__name__):
+            raise _Loss(lost)
+        return written
     if dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if hasattr(value, "tolist"):
@@ -37,8 +49,10 @@ def plain(value: Any) -> object:
         return value.value
     if isinstance(value, datetime.date | datetime.time):
         return value.isoformat()
-    if isinstance(value, uuid.UUID | decimal.Decimal | os.PathLike):
+    if isinstance(value, uuid.UUID | decimal.Decimal):
         return str(value)
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
     raise TypeError(f"a value of type {type(value).__name__} cannot be written as JSON")
 
 
@@ -55,18 +69,13 @@ def to_json(value: object, encoder: json.JSONEncoder = _encoder) -> bytes:
 
 
 def encode(value: object, encoder: json.JSONEncoder = _encoder) -> tuple[bytes, str]:
-    """Returns a value's body and content type. An empty string is JSON, because an empty body is no value."""
+    """Returns a value's body and content type."""
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value), BYTES
-    if isinstance(value, str) and value:
+    # As text, an empty string would be no value, and a leading byte order mark would be removed.
+    if isinstance(value, str) and value and value[0] != "\ufeff":
         return value.encode(), TEXT
     return to_json(value, encoder), JSON
-
-
-def member_path(path: str, key: object) -> str:
-    """Names a key only if it looks like a field's name, because any other may be content."""
-    is_name = isinstance(key, str) and key.isascii() and key.isidentifier() and len(key) <= 30
-    return f"{path}.{key}" if is_name else f"{path}[*]"
 
 
 def unwritable(value: object, path: str, parents: tuple[int, ...] = ()) -> Iterator[tuple[object, str]]:
@@ -85,13 +94,25 @@ def unwritable(value: object, path: str, parents: tuple[int, ...] = ()) -> Itera
     elif isinstance(value, list | tuple):
         for index, member in enumerate(value):
             yield from unwritable(member, f"{path}[{index}]", inside)
+    elif is_secret(value):
+        yield value, secret_at(value, path)
     elif not isinstance(value, str | int | None):
         try:
-            stand_in = plain(value)
+            stand_in = plain(value, path)
+        except _Loss as lost:
+            yield value, str(lost)
         except Exception:
             yield value, f"the {kind} at {path}"
         else:
             yield from unwritable(stand_in, path, inside)
+
+
+def why_unwritable(value: object, path: str, remedy: str = "convert it, or leave it out") -> str | None:
+    """Returns a message about the first part of a value that to_json refuses."""
+    for part, text in unwritable(value, path):
+        has_own_remedy = is_secret(part) or is_model(part)
+        return f"JSON cannot hold {text}" if has_own_remedy else f"JSON cannot hold {text}; {remedy}"
+    return None
 
 
 def _is_json(content_type: str) -> bool:
@@ -136,6 +157,24 @@ def _as_json(outer: type) -> Decoder:
     return decoder
 
 
+def _output_aliases(schema: object) -> Iterator[str]:
+    """Yields the keys under which the models of a Pydantic schema write a field, but may not read it."""
+    if isinstance(schema, dict):
+        alias = schema.get("serialization_alias")
+        if isinstance(alias, str) and alias != schema.get("validation_alias"):
+            yield alias
+        schema = list(schema.values())
+    if isinstance(schema, list | tuple):
+        for member in schema:
+            yield from _output_aliases(member)
+
+
+def _keys_in(text: str | bytes) -> set[str]:
+    keys: set[str] = set()
+    json.loads(text, object_hook=keys.update)
+    return keys
+
+
 def _as_model(annotation: Any) -> Decoder:
     try:
         import pydantic
@@ -145,6 +184,16 @@ def _as_model(annotation: Any) -> Decoder:
         raise TypeError(f"a payload of type {annotation} needs Pydantic 2; install it, or take a dict") from None
     except pydantic.PydanticSchemaGenerationError:
         raise TypeError(f"no payload can be checked as {annotation}; take a list, a dict or bytes") from None
+    output_aliases = set(_output_aliases(adapter.core_schema))
+
+    def from_json(text: str) -> object:
+        value = adapter.validate_json(text)
+        # A submitter with the same model writes these keys, and the fields would silently take their defaults.
+        if output_aliases and (sent := output_aliases & _keys_in(text)):
+            read = _keys_in(adapter.dump_json(value, by_alias=True, exclude_unset=True, warnings=False))
+            if ignored := sent - read:
+                raise ValueError(f"its model writes {min(ignored)}, but does not read it; make that the field's alias")
+        return value
 
     def decoder(body: bytes, content_type: str) -> object:
         text = _text(body, content_type)
@@ -156,7 +205,7 @@ def _as_model(annotation: Any) -> Decoder:
                 except pydantic.ValidationError:
                     if not text.lstrip().startswith(("{", "[")):
                         raise
-            return adapter.validate_json(text)
+            return from_json(text)
         except pydantic.ValidationError as error:
             faults = (": ".join(filter(None, (".".join(map(str, e["loc"])), e["msg"]))) for e in error.errors())
             raise ValueError("; ".join(faults)) from None

@@ -8,7 +8,8 @@ from typing import Any
 
 from . import _codec
 from ._errors import Reject, ResultUnavailable, WorkpullingError
-from ._job import Job, log
+from ._job import Job
+from ._losses import loss
 from ._signature import resolve, signature_of
 from ._values import Converter, difference
 
@@ -36,7 +37,6 @@ class TaskCodec:
                 self._rest = self._named.pop(parameter.name).name
         self._required = [name for name, parameter in self._named.items() if parameter.default is parameter.empty]
         self._converters: dict[str, Converter] = {}
-        self._checks_results = True
         # Later, a test's freezegun may have replaced the class datetime, which Pydantic then does not recognize.
         with contextlib.suppress(Exception):  # the first use tries again, and reports the fault
             self.converters()
@@ -77,19 +77,27 @@ class TaskCodec:
         arguments = dict(self._signature.bind(*args, **kwargs).arguments)
         if self._rest is not None:
             arguments |= arguments.pop(self._rest, {})
-        payload = {}
-        for name, value in arguments.items():
-            try:
-                payload[name] = self._converter(name).dump(value)
-                fault = difference(value, self._load(name, json.loads(_codec.to_json(payload[name]))), name)
-            except (TypeError, ValueError, RecursionError) as error:
-                fault = str(error) if str(error).startswith(name) else f"{name}: {error}"
-            if fault:
-                raise TypeError(
-                    f"task {self.name} would not receive an equal argument: {fault}; "
-                    "annotate the parameter with the value's type, or pass a value that JSON can hold"
-                )
+        payload = {name: self._dump_argument(name, value) for name, value in arguments.items()}
         return _codec.to_json(payload), _codec.JSON
+
+    def _dump_argument(self, name: str, value: object) -> object:
+        dump = read = value
+        try:
+            dump = self._converter(name).dump(value)
+            read = json.loads(_codec.to_json(dump))
+            fault = difference(value, self._load(name, read), name)
+        except (TypeError, ValueError, RecursionError) as error:
+            fault = str(error) if str(error).startswith(name) else f"{name}: {error}"
+            if dump is value and read is not value:  # the error would name the type in JSON, not the caller's
+                fault = difference(value, read, name) or fault
+        if fault is None:
+            return dump
+        remedy = "convert the value, or annotate the parameter with its type"
+        if lost := loss(value, dump, name):
+            cause = f"JSON cannot hold {lost}"
+        else:
+            cause = _codec.why_unwritable(dump, name, remedy) or f"{fault}; {remedy}"
+        raise _codec.ValueChanged(f"task {self.name} would not receive an equal argument: {cause}")
 
     def decode_call(self, body: bytes) -> dict[str, object]:
         payload: Any = _decode_object(body or b"{}", _codec.JSON)
@@ -106,21 +114,22 @@ class TaskCodec:
             raise Reject(f"the arguments of task {self.name} are not valid: {error}") from None
 
     def dump_result(self, value: object) -> object:
-        """Returns what _codec.encode can write, and warns if the caller would receive something else."""
+        """Returns the value for _codec.encode, or raises ValueChanged if the caller would receive something else."""
         dump = value if isinstance(value, bytes) else self.converters()[_RESULT].dump(value)
-        if self._checks_results:
-            with contextlib.suppress(Exception):  # a result that cannot be written is reported as omitted
-                self._check_result(value, _codec.decode_result(*_codec.encode(dump)))
-        return dump
-
-    def _check_result(self, value: object, received: object) -> None:
         try:
-            fault = difference(value, self._load_result(received), "result")
-        except (TypeError, ValueError) as error:
-            fault = str(error)
+            received = self._load_result(_codec.decode_result(*_codec.encode(dump)))
+            if difference(value, received, "result") is None:
+                return dump
+            fault = difference(value, received, "result", as_declared=True)
+        except Exception:
+            # Either encode raises again, or the result does not fit the annotation. A caller in Python is told that,
+            # and other readers can use the result.
+            fault = None
+        if lost := loss(value, dump, "result"):
+            raise _codec.ValueChanged(f"JSON cannot hold {lost}")
         if fault:
-            self._checks_results = False
-            log.warning("task %s: %s; annotate the function with the type that it returns", self.name, fault)
+            raise _codec.ValueChanged(f"{fault}; annotate the task with the type that it returns")
+        return dump
 
     def _load_result(self, value: object) -> object:
         converter = self.converters()[_RESULT]

@@ -1,18 +1,21 @@
 """Converts values to and from the types that annotations name, and finds what JSON would change."""
 
+import contextlib
 import dataclasses
+import datetime
 import decimal
 import inspect
 import json
 import math
+import numbers
 import re
 import types
 import typing
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence, Set
 from typing import Any
 
 from . import _codec
-from ._job import log
+from ._losses import is_model, member_path
 
 _SCALARS = (str, int, float, bool, types.NoneType)
 # As in JSON. int and float would also take "007", "1_000", "nan" and the digits of other scripts.
@@ -20,34 +23,75 @@ _INTEGER = re.compile(r"-?(0|[1-9][0-9]*)")
 _NUMBER = re.compile(_INTEGER.pattern + r"(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 
 
-def difference(sent: Any, arrived: Any, path: str) -> str | None:
-    """Says where two values first differ, without quoting either. Unlike ==, it tells True and Decimal(1) from 1."""
+def difference(sent: Any, arrived: Any, path: str, *, as_declared: bool = False) -> str | None:
+    """Says where two values first differ, without quoting either.
+
+    Unlike ==, it tells True and Decimal(1) from 1, and takes a tuple and a list with the same members as equal.
+    as_declared allows the changes that annotations ask for: a conversion to a type that JSON lacks, and the loss of
+    a model's private and excluded fields.
+    """
     kind = type(arrived)
-    if kind is type(sent) and kind not in _SCALARS and (fields := _fields_of(sent)) is not None:
-        sent, arrived = fields, _fields_of(arrived)
+    if kind is type(sent):
+        if kind in _SCALARS and sent == arrived:
+            return None
+        if (fields := _fields_of(sent, not as_declared)) is not None:
+            sent, arrived = fields, _fields_of(arrived, not as_declared)
+    elif as_declared and kind not in (*_SCALARS, list, tuple, dict):
+        return None
+    members: Iterable[tuple[object, object, str]]
     if isinstance(arrived, dict) and isinstance(sent, Mapping):
+        if hasattr(sent, "getlist") and any(len(sent.getlist(key)) > 1 for key in sent):  # as in a web form
+            return f"{path} would arrive with only one value for each key"
         if sent.keys() != arrived.keys():
-            return f"{path} would arrive with other keys"
-        parts = (difference(value, arrived[key], _codec.member_path(path, key)) for key, value in sent.items())
-    elif isinstance(arrived, list | tuple) and isinstance(sent, kind) and len(sent) == len(arrived):
-        parts = (difference(value, arrived[index], f"{path}[{index}]") for index, value in enumerate(sent))
-    elif not isinstance(arrived, list) and _number_kind(sent) == _number_kind(arrived) and sent == arrived:
+            sent = {_with_fixed_offset(key): value for key, value in sent.items()}
+        if sent.keys() != arrived.keys():
+            has_converted_keys = len(sent) == len(arrived) and any(type(key) is not str for key in arrived)
+            return None if as_declared and has_converted_keys else f"{path} would arrive with other keys"
+        members = ((value, arrived[key], member_path(path, key)) for key, value in sent.items())
+    elif isinstance(arrived, list | tuple) and isinstance(sent, list | tuple) and len(sent) == len(arrived):
+        members = ((value, arrived[index], f"{path}[{index}]") for index, value in enumerate(sent))
+    elif _is_equal(sent, arrived):
         return None
     elif kind is type(sent):
         return f"{path} would arrive with another value"
     else:
         return f"{path} of type {type(sent).__name__} would arrive as {kind.__name__}"
-    return next(filter(None, parts), None)
+    for member, arrived_member, place in members:
+        if fault := difference(member, arrived_member, place, as_declared=as_declared):
+            return fault
+    return None
 
 
-def _number_kind(value: object) -> tuple[bool, bool]:
-    return isinstance(value, bool), isinstance(value, decimal.Decimal)
+def _is_equal(sent: Any, arrived: Any) -> bool:
+    if hasattr(sent, "tolist") and type(sent) is not type(arrived):  # NumPy's == compares each member of an array
+        scalar = sent.tolist()
+        return not isinstance(scalar, list) and _is_equal(scalar, arrived) and bool(sent == arrived)
+    if isinstance(sent, Set) and isinstance(arrived, Set):
+        return sent == arrived or set(map(_with_fixed_offset, sent)) == arrived
+    if isinstance(sent, bool) != isinstance(arrived, bool):
+        return False
+    # A Decimal computes as an integer does, but not as a float does.
+    changes_arithmetic = isinstance(sent, decimal.Decimal) != isinstance(arrived, decimal.Decimal)
+    if changes_arithmetic and not isinstance(sent, numbers.Integral):
+        return False
+    if hasattr(sent, "tolist"):
+        return bool(sent.tolist() == arrived.tolist())
+    return bool(sent == arrived or _with_fixed_offset(sent) == _with_fixed_offset(arrived))
 
 
-def _fields_of(value: Any) -> dict[str, object] | None:
-    if hasattr(value, "__pydantic_private__"):
-        fields = {name: getattr(value, name) for name in type(value).model_fields}
-        return fields | (value.model_extra or {}) | (value.__pydantic_private__ or {})
+def _with_fixed_offset(value: object) -> object:
+    """In the hour that its zone repeats or skips, a datetime equals none of another zone. The returned one does."""
+    if isinstance(value, datetime.datetime) and (offset := value.utcoffset()) is not None:
+        return value.replace(tzinfo=datetime.timezone(offset))
+    return value
+
+
+def _fields_of(value: Any, hidden_fields: bool) -> dict[str, object] | None:
+    if is_model(value):
+        declared = type(value).model_fields
+        fields = {name: getattr(value, name) for name in declared if hidden_fields or not declared[name].exclude}
+        private = value.__pydantic_private__ if hidden_fields else None
+        return fields | (value.model_extra or {}) | (private or {})
     if dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     return None
@@ -82,6 +126,8 @@ class Converter:
     def __init__(self, annotation: Any, path: str) -> None:
         self.annotation = annotation
         self._name = annotation.__name__ if isinstance(annotation, type) else str(annotation)
+        if typing.get_origin(annotation) in (Iterable, Collection):  # Pydantic would make an iterator, or refuse it
+            annotation = types.GenericAlias(list, typing.get_args(annotation))
         self._check = _json_check(annotation)
         if self._check is not None:
             return
@@ -95,12 +141,15 @@ class Converter:
             raise TypeError(f"{path} of type {self._name} needs Pydantic 2; install it, or use JSON's types") from None
         except pydantic.PydanticUserError as error:
             raise TypeError(f"{path} of type {self._name} cannot travel as JSON; use an id or plain data") from error
+        self._dump_options: dict[str, Any] = {"mode": "json", "by_alias": True, "round_trip": True, "warnings": False}
+        if "fallback" in inspect.signature(self._adapter.dump_python).parameters:  # since Pydantic 2.11
+            self._dump_options["fallback"] = _codec.plain
 
     def dump(self, value: object) -> object:
         """Returns what to_json can write."""
         if self._check is not None:
             return value
-        return self._adapter.dump_python([value], mode="json", by_alias=True, round_trip=True, warnings=False)[0]
+        return self._adapter.dump_python([value], **self._dump_options)[0]
 
     def number_from_text(self, value: object) -> object:
         """Converts text that is plainly a number, such as a CSV cell, if the annotation takes only the number."""
@@ -129,33 +178,44 @@ class Converter:
             raise ValueError("; ".join(faults)) from None
 
 
-_changed_models: set[type] = set()
+def _plain_in_payload(value: Any) -> object:
+    """Is _codec.plain, but prefers the JSON that a Pydantic model can read back."""
+    written = _codec.plain(value)
+    if not is_model(value) or _is_readable(value, written):
+        return written
+    # Only now, because another dump would make the repeat of a stored job a different job.
+    with contextlib.suppress(ValueError):
+        other = value.model_dump(mode="json", by_alias=True, round_trip=True)
+        if _is_readable(value, other):
+            return other
+    return written  # for a worker with another model, or in another language
 
 
-def _whole(value: Any) -> object:
-    """Is _codec.plain for payloads: it checks that a Pydantic model can be read back."""
-    dump, model = _codec.plain(value), type(value)
-    if not hasattr(value, "model_validate_json"):
-        return dump
-    body = _codec.to_json(dump)
+def _is_readable(model: Any, written: object) -> bool:
     try:
-        try:
-            arrived = model.model_validate_json(body)
-        except ValueError:
-            # Only now, because another dump would make the repeat of a stored job a different job.
-            other = value.model_dump(mode="json", by_alias=True, round_trip=True)
-            arrived, dump = model.model_validate_json(_codec.to_json(other)), other
-        fault = difference(value, arrived, model.__name__)
+        type(model).model_validate_json(_codec.to_json(written))
     except Exception:  # a model's own validators can raise anything
-        fault = f"{model.__name__} refuses its own JSON"
-    if fault and model not in _changed_models:
-        _changed_models.add(model)
-        log.warning("a payload does not travel whole: %s; check the model's aliases, secrets and validators", fault)
-    return dump
+        return False
+    return True
 
 
-_payload_encoder = _codec.json_encoder(_whole)
+_payload_encoder = _codec.json_encoder(_plain_in_payload)
 
 
 def encode_payload(payload: object) -> tuple[bytes, str]:
-    return _codec.encode(payload, _payload_encoder)
+    """Returns the body and the content type, or raises TypeError if JSON cannot hold all the payload's data."""
+    try:
+        return _codec.encode(payload, _payload_encoder)
+    except (TypeError, ValueError) as error:
+        raise _codec.ValueChanged(_codec.why_unwritable(payload, "payload") or str(error)) from error
+
+
+def encode_checkpoint(value: object) -> bytes:
+    """Raises TypeError unless the next attempt would read an equal value, as it has no annotation to convert by."""
+    try:
+        body = _codec.to_json(value)
+    except (TypeError, ValueError) as error:
+        raise _codec.ValueChanged(_codec.why_unwritable(value, "checkpoint") or str(error)) from error
+    if fault := difference(value, json.loads(body), "checkpoint"):
+        raise _codec.ValueChanged(f"{fault}; save only strings, numbers, lists and dicts with string keys")
+    return body
