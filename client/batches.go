@@ -63,16 +63,9 @@ func (f *Flow) noSuchBatch(ctx context.Context, name string) error {
 	return errorf(ErrNotFound, "flow %s has no batch %q: no job has joined it, or it was removed with its results", f.name, name)
 }
 
-// findBatch prefers the batch of the account that the caller submits with, if several have the name.
+// findBatch prefers the batch of the account that the caller reads and submits with, if several have the name.
 func (f *Flow) findBatch(ctx context.Context, name string) (Batch, error) {
-	r := request{role: access.Viewer, path: batchPath(name)}
-	b, err := fetch[Batch](ctx, f, r)
-	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "ambiguous-batch" {
-		if own, err := decode[Batch](f.asOwner(ctx, r, f.call)); err == nil {
-			return own, nil
-		}
-	}
-	return b, err
+	return fetch[Batch](ctx, f, request{role: access.Viewer, path: batchPath(name)})
 }
 
 // batchName puts the caller's name before that of a batch, because people share the accounts that own

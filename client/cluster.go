@@ -208,6 +208,12 @@ func (c *cluster) tokenFor(ctx context.Context, flow string, role access.Role) (
 	if err := c.logIn(ctx); err != nil {
 		return "", err
 	}
+	if role == access.Viewer && c.options.ServiceAccount == "" {
+		var err error
+		if role, err = c.readerRole(ctx); err != nil {
+			return "", err
+		}
+	}
 	if role == backupRole && c.options.ServiceAccount == "" {
 		if token, err := c.token(ctx, role.Name()); err == nil {
 			return token, nil
@@ -233,14 +239,18 @@ func (c *cluster) tokenFor(ctx context.Context, flow string, role access.Role) (
 	return token, c.explain(ctx, err, "create serviceaccounts/token for "+account, role)
 }
 
-func (c *cluster) token(ctx context.Context, account string) (string, error) {
+func (c *cluster) cachedToken(account string) (string, bool) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	cached := c.tokens[account]
-	c.mu.Unlock()
-	now := c.clock.Now().Round(0) // wall time, which also passes while a laptop sleeps
-	if now.Before(cached.renewAt) {
-		return cached.value, nil
+	return cached.value, c.clock.Now().Before(cached.renewAt)
+}
+
+func (c *cluster) token(ctx context.Context, account string) (string, error) {
+	if value, ok := c.cachedToken(account); ok {
+		return value, nil
 	}
+	now := c.clock.Now().Round(0) // wall time, which also passes while a laptop sleeps
 	var issued authenticationv1.TokenRequest
 	err := c.core.Post().Namespace(c.namespace).Resource("serviceaccounts").Name(account).SubResource("token").Body(&authenticationv1.TokenRequest{
 		Spec: authenticationv1.TokenRequestSpec{

@@ -107,7 +107,7 @@ func (f *Flow) deadLetter(ctx context.Context, filter DeadLetterFilter) (DeadLet
 	if filter != (DeadLetterFilter{ID: filter.ID}) {
 		return DeadLetter{}, errorf(ErrInvalid, "the id of a dead letter excludes other filters")
 	}
-	job, err := f.lookUp(ctx, access.Viewer, filter.ID, nil)
+	job, err := f.lookUp(ctx, filter.ID, nil)
 	if err != nil {
 		return DeadLetter{}, err
 	}

@@ -3,8 +3,8 @@
 // it. A service that submits jobs from inside a cluster should use the root package instead.
 //
 // In a cluster, Kubernetes RBAC decides what the caller may do. The caller's own credentials go only
-// to the API server. A producer receives a short-lived token of the least privileged role account
-// that suffices, through a port-forward. See docs/operate/access.md.
+// to the API server. A producer receives a short-lived token of a role's account through a port-forward.
+// Reads use the caller's strongest role, because a viewer does not get the text of errors. See docs/operate/access.md.
 //
 // A Client and its Flows are safe for concurrent use. They reconnect after a takeover, a restarted
 // run or an expired token. Ids, keys, reasons and messages are other people's text: escape them

@@ -84,17 +84,7 @@ func (f *Flow) Keys(ctx context.Context, limit int) ([]Key, error) {
 // Here and in the other methods, id is a Job.ID, or the Submission.ID of a job that the caller
 // submitted with the default source.
 func (f *Flow) Job(ctx context.Context, id string) (Job, error) {
-	query := queryOf("include", "batch")
-	job, err := f.lookUp(ctx, access.Viewer, id, query)
-	// An older producer does not say that it has withheld an answer.
-	lacksAnswer := slices.ContainsFunc(job.History, func(a Attempt) bool { return a.Outcome != stateConfirmed && a.Output == nil })
-	if job.Kept.Withheld || lacksAnswer {
-		// Logs and the answers of failed attempts are an extra for those who may read payloads.
-		if withOutput, err := f.lookUp(ctx, access.Admin, job.ID, query); err == nil {
-			return withOutput, nil
-		}
-	}
-	return job, err
+	return f.lookUp(ctx, id, queryOf("include", "batch"))
 }
 
 // Wait returns a job once it has finished, however it ended. It outlasts a restart of the producer.
@@ -102,7 +92,7 @@ func (f *Flow) Job(ctx context.Context, id string) (Job, error) {
 // Like Submit, it retries for two minutes in an outage. Other calls reconnect once.
 func (f *Flow) Wait(ctx context.Context, id string) (Job, error) {
 	for {
-		job, err := f.lookUp(ctx, access.Viewer, id, queryOf("wait", stateConfirmed, "timeout", waitTimeout.String()))
+		job, err := f.lookUp(ctx, id, queryOf("wait", stateConfirmed, "timeout", waitTimeout.String()))
 		if err != nil || job.State != stateStored {
 			return job, err
 		}
@@ -117,8 +107,8 @@ const (
 	waitTimeout = 30 * time.Second
 )
 
-func (f *Flow) lookUp(ctx context.Context, role access.Role, id string, query url.Values) (Job, error) {
-	return decode[Job](f.onJob(ctx, id, request{role: role, query: query, patient: query.Has("wait")}))
+func (f *Flow) lookUp(ctx context.Context, id string, query url.Values) (Job, error) {
+	return decode[Job](f.onJob(ctx, id, request{role: access.Viewer, query: query, patient: query.Has("wait")}))
 }
 
 // Payload returns the payload of an unfinished job or a dead letter, or the input that spec.history

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -40,6 +41,24 @@ func (c *cluster) deniesAdmin(ctx context.Context) (bool, error) {
 		return apierrors.IsForbidden(err), nil
 	}
 	return false, c.explain(ctx, err, "create serviceaccounts/token for "+access.Admin.Name(), access.Admin)
+}
+
+// readerRole returns the strongest role that the caller may use, because a viewer's account does not get
+// the text of errors. It asks the API server only when a token is needed anyway.
+func (c *cluster) readerRole(ctx context.Context) (access.Role, error) {
+	for _, role := range slices.Backward(access.Roles()) {
+		if _, ok := c.cachedToken(role.Name()); ok {
+			return role, nil
+		}
+	}
+	for _, role := range []access.Role{access.Admin, access.Submitter} {
+		_, err := c.token(ctx, role.Name())
+		refused := apierrors.IsForbidden(err) || apierrors.IsNotFound(err) || apierrors.IsInvalid(err)
+		if !refused {
+			return role, c.explain(ctx, err, "create serviceaccounts/token for "+role.Name(), role)
+		}
+	}
+	return access.Viewer, nil
 }
 
 func (*standalone) deniesAdmin(context.Context) (bool, error) { return false, nil }

@@ -2,14 +2,18 @@ package client
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"k8s.io/client-go/rest"
 	clocktesting "k8s.io/utils/clock/testing"
 
@@ -50,6 +54,46 @@ func TestOnlyADenialMakesTheSubmitterOwnJobs(t *testing.T) {
 		status.Store(step.status)
 		if got, err := c.ownerRole(t.Context()); got != step.want || !errors.Is(err, step.wantErr) {
 			t.Errorf("%s: got %s and error %v, want %s and %v", step.name, got, err, step.want, step.wantErr)
+		}
+	}
+}
+
+func TestReadsUseTheStrongestRole(t *testing.T) {
+	const admin, submitter, viewer = "workpulling-admin", "workpulling-submitter", "workpulling-viewer"
+	for name, c := range map[string]struct {
+		allowed        []string
+		serviceAccount string
+		// requests end with the account that reads.
+		requests []string
+	}{
+		"an admin":         {[]string{admin, submitter, viewer}, "", []string{admin}},
+		"a submitter":      {[]string{submitter, viewer}, "", []string{admin, submitter}},
+		"a viewer":         {[]string{viewer}, "", []string{admin, submitter, viewer}},
+		"a chosen account": {[]string{admin, submitter, viewer}, viewer, []string{viewer}},
+	} {
+		var requests []string
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			account := path.Base(path.Dir(r.URL.Path))
+			requests = append(requests, account)
+			w.Header().Set("Content-Type", "application/json")
+			if !slices.Contains(c.allowed, account) {
+				w.WriteHeader(http.StatusForbidden)
+			}
+			fmt.Fprintf(w, `{"status": {"token": %q}}`, account)
+		}))
+		client, err := ForCluster(&rest.Config{Host: server.URL}, "shop", Options{ServiceAccount: c.serviceAccount})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, when := range []string{"at first", "in an outage"} {
+			token, err := client.backend.(*cluster).tokenFor(t.Context(), "orders", access.Viewer)
+			server.Close()
+			if want := c.requests[len(c.requests)-1]; token != want || err != nil {
+				t.Errorf("%s, %s: got the token of %q and error %v, want that of %s", name, when, token, err, want)
+			}
+		}
+		if diff := cmp.Diff(c.requests, requests); diff != "" {
+			t.Errorf("%s: token requests (-want +got):\n%s", name, diff)
 		}
 	}
 }

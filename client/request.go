@@ -31,6 +31,7 @@ const (
 
 // request is one call of a flow's intake.
 type request struct {
+	// role is the least that the request needs. One for a viewer is sent in the caller's strongest role.
 	role access.Role
 	// method is GET if empty. path is below the flow's, and escaped.
 	method, path string
