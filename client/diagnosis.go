@@ -14,6 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -398,10 +399,6 @@ func (o observation) producerUnreachable() Diagnosis {
 	}.Causing("the operator last saw the flow ready, but it does not answer"))
 }
 
-// progressWarning starts a progress message by which a handler asks for attention. It is a convention
-// instead of a field, so that every SDK and every released sidecar can pass it on.
-const progressWarning = "Warning: "
-
 // handlerWarning reports a running job that says it is held up, which no count of the flow shows.
 func (o observation) handlerWarning() Diagnosis {
 	if o.report == nil {
@@ -409,7 +406,7 @@ func (o observation) handlerWarning() Diagnosis {
 	}
 	for _, worker := range o.report.Workers {
 		for _, job := range worker.Jobs {
-			if warning, found := strings.CutPrefix(job.Progress.Message, progressWarning); found {
+			if warning, found := strings.CutPrefix(job.Progress.Message, jobjson.ProgressWarning); found {
 				return finding(HealthWarning, "HandlerWarning", fmt.Sprintf("running job %q reports %q", job.ID, warning),
 					"read more with "+o.command("workpulling logs "+o.name))
 			}

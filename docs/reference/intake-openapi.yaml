@@ -9,6 +9,9 @@ info:
     The HTTP API for the jobs of one flow. Inside the cluster it is `https://<flow>-intake.<namespace>.svc`, and wants a ServiceAccount token of
     the audience `workpulling.dev`; in the producer's pod it is the Unix socket, and wants none for the verbs `create` and `get`.
 
+    Reasons, warnings and progress messages have a handler's text only for the job's owner, with the verb `read-payload`, or for a dead letter with
+    `read`. Otherwise they end with a notice in square brackets.
+
     201 means stored durably. Repeating a request under the same id is always safe. Every error is a problem (RFC 9457); its types are listed
     in `problems.md`. A method that a path does not take is answered by 405 with `Allow`, another path by 404.
     If the headers of a request take more than 5 s, the connection is closed.
@@ -1300,7 +1303,7 @@ components:
     Reason:
       name: reason
       in: query
-      description: Part of the reason.
+      description: Part of the reason, as the caller may read it.
       schema: {type: string}
     IDPrefix:
       name: id

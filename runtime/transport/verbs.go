@@ -12,7 +12,7 @@ const (
 	VerbImport = "import"
 
 	VerbBrowse      = "browse"       // lists of jobs and keys
-	VerbReadPayload = "read-payload" // payloads of jobs, and the answers of failed attempts
+	VerbReadPayload = "read-payload" // payloads of jobs, the answers of failed attempts, and the text of errors
 	VerbReadResult  = "read-result"
 	VerbCancel      = "cancel"
 	VerbRun         = "run"   // start a scheduled job now

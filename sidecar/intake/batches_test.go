@@ -151,7 +151,7 @@ func TestEveryAPIHasTheSameBatchOperationsAndRights(t *testing.T) {
 				func() (any, error) { return items(a.root.ListJobs(ctx, workpulling.JobFilter{Batch: id})) },
 				func() (any, error) { return a.flow.Jobs(ctx, client.JobFilter{Batch: id}, 0, 0) },
 			}},
-			{"read its results", "read-result", "broken", nil, [...]call{
+			{"read its results", "read-result", "dead-lettered", nil, [...]call{
 				a.request("GET", "batches/"+id+"/results"),
 				func() (any, error) { return a.grpc.ListBatchResults(ctx, &pb.ListBatchResultsRequest{Batch: id}) },
 				results,

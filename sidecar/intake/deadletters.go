@@ -39,7 +39,7 @@ func findDeadLetter(r *http.Request, s jobs.Service) (jobjson.DeadLetter, error)
 	if err != nil {
 		return jobjson.DeadLetter{}, err
 	}
-	letter, err := s.DeadLetter(r.Context(), seq)
+	letter, err := s.FindDeadLetter(r.Context(), seq)
 	if err != nil {
 		return jobjson.DeadLetter{}, err
 	}
@@ -51,11 +51,11 @@ func showDeadLetter(w http.ResponseWriter, r *http.Request, s jobs.Service) erro
 	if err != nil {
 		return err
 	}
-	items := []jobjson.DeadLetter{letter}
-	if err := s.AddTypes(r.Context(), items); err != nil {
+	letter, err = s.DescribeDeadLetter(r.Context(), letter)
+	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, typeJSON, items[0])
+	writeJSON(w, http.StatusOK, typeJSON, letter)
 	return nil
 }
 
@@ -118,7 +118,7 @@ func (i *Intake) decideMany(decision jobs.Decision) action {
 			return err
 		}
 		extendDeadline(w, 2*i.options.StoreTimeout)
-		letters, next, err := s.DeadLetters(r.Context(), filter, after, limit)
+		letters, next, err := s.FindDeadLetters(r.Context(), filter, after, limit)
 		if err != nil {
 			return err
 		}

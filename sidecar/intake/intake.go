@@ -143,14 +143,16 @@ func (i *Intake) LocalHandler(subject string) http.Handler {
 		relay: func(w http.ResponseWriter, r *http.Request, verb string) bool {
 			return jobs.Tokenless(verb) && i.options.Relay != nil && i.relayIfStandby(w, r, i.options.Relay.ownToken)
 		},
-		identify: func(r *http.Request, verb string) (transport.Submitter, error) { return app(r.Context(), verb) },
+		identify: func(ctx context.Context, _ *http.Request, verb string) (transport.Submitter, error) {
+			return app(ctx, verb)
+		},
 	})
 }
 
 // accessPolicy is how one listener identifies and routes its callers.
 type accessPolicy struct {
 	// identify authenticates the sender of a request.
-	identify func(r *http.Request, verb string) (transport.Submitter, error)
+	identify func(ctx context.Context, r *http.Request, verb string) (transport.Submitter, error)
 	// relay forwards a request if this process stands by, and reports whether it has responded.
 	relay func(w http.ResponseWriter, r *http.Request, verb string) bool
 }
@@ -222,7 +224,9 @@ func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPoli
 	if policy.relay(w, r, rights[0]) {
 		return
 	}
-	caller, err := rights.Admit(func(verb string) (transport.Submitter, error) { return policy.identify(r, verb) })
+	caller, err := rights.Admit(r.Context(), func(ctx context.Context, verb string) (transport.Submitter, error) {
+		return policy.identify(ctx, r, verb)
+	})
 	if err == nil {
 		err = do(w, r, caller)
 	}

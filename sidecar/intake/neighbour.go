@@ -40,8 +40,8 @@ func (i *Intake) trusting() bool {
 }
 
 // caller says who sends a request that came over the network.
-func (i *Intake) caller(r *http.Request, verb string) (transport.Submitter, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), identityTimeout)
+func (i *Intake) caller(ctx context.Context, r *http.Request, verb string) (transport.Submitter, error) {
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
 	defer cancel()
 	if i.byAddress(r, verb) {
 		return i.neighbour(ctx, r)

@@ -41,10 +41,11 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if err != nil {
 		return err
 	}
-	// The caller may list jobs, and so may read the handler's response, which a report omits.
+	// A report omits the handler's response.
 	if report.FailingJob != "" && report.FailingJob == stats.FailingJob {
 		report.FailingJobReason = stats.FailingJobFailure.Reason
 	}
+	s.HideInStatus(r.Context(), report, workers)
 	view := flowreport.Status{
 		State: report.State, Session: stats.Session, Problems: append([]flowstate.Problem{}, flow.Problems(report)...),
 		Stall: report.StallMessage, CallbackFailure: report.CallbackMessage, PendingCallbacks: report.PendingCallbacks,

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -141,6 +142,7 @@ func (r *reporter) push(ctx context.Context, stream protocolv1.FlowStatsCollecto
 			return nil
 		}
 		if next, err := r.member.report(ctx, document, hash); err == nil {
+			jobs.HideInReport(next)
 			now := time.Now() //nolint:forbidigo // pacing of reports
 			if now.Sub(sent) >= reportAtLeast || len(next.UnexplainedWorkers) > 0 || !proto.Equal(last, next) {
 				limit := time.AfterFunc(reportSendLimit, cancel)

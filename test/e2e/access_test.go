@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	wpclient "github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -111,6 +112,11 @@ var _ = Describe("The roles of people", Label("access"), func() {
 		Expect(admin.RunNow(ctx, samsJob.ID, "")).To(Succeed())
 		Expect(sam.Wait(ctx, "1")).To(HaveField("State", "dead-lettered"))
 		Expect(viewer.Job(ctx, samsJob.ID)).To(HaveField("History", HaveEach(HaveField("Output", BeNil()))))
+		Expect(viewer.Job(ctx, samsJob.ID)).To(HaveField("Reason", HaveSuffix(redact.Notice)))
+		for _, reader := range []*wpclient.Flow{sam, admin} {
+			letters, err := reader.DeadLetters(ctx, wpclient.DeadLetterFilter{}, 0, 0)
+			Expect(letters.Items, err).To(ConsistOf(HaveField("Reason", "failed on purpose")))
+		}
 		Expect(admin.Drop(ctx, wpclient.DeadLetterFilter{ID: samsJob.ID}, "obsolete")).To(Equal(1))
 		Expect(b.get(ctx, "logs", "bad-failing-producer-0")).To(ContainSubstring(":ada: obsolete"))
 		Expect(admin.Export(ctx, func(queue.Snapshot) error { return nil })).To(Succeed())

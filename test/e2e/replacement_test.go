@@ -43,7 +43,7 @@ var _ = Describe("A worker is replaced", Label("replacement"), func() {
 		r := b.submit(ctx, "documents", 300)
 		place := victim.name + " on node " + victim.node
 		b.shows(ctx, "workerpool/documents", "WorkersDisrupted", "True WorkerBroken: worker "+place)
-		Eventually(b.eventMessages).WithContext(ctx).WithArguments("WorkerBroken").Should(And(ContainSubstring(place), ContainSubstring("broken on purpose")))
+		Eventually(b.eventMessages).WithContext(ctx).WithArguments("WorkerBroken").Should(And(ContainSubstring(place), Not(ContainSubstring("broken on purpose"))))
 		Expect(b.pods(ctx, "documents")).To(ContainElement(victim.name))
 
 		b.change(ctx, "workerpool/documents", `{"spec":{"brokenWorkerPolicy":"Replace"}}`)

@@ -26,6 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/fencing/tokentest"
@@ -111,6 +112,10 @@ var verbs = map[string][]string{
 	"system:serviceaccount:shop:keeper":    {"create", "get", "list", "update", "delete", "read"},
 	"system:serviceaccount:shop:backup":    {"export", "import"},
 	"system:serviceaccount:shop:jobs":      {"browse", "read-payload", "read-result", "cancel", "run", "erase"},
+	"system:serviceaccount:shop:viewer":    access.Viewer.Verbs(),
+	"system:serviceaccount:shop:owner":     access.Submitter.Verbs(),
+	"system:serviceaccount:shop:admin":     access.Admin.Verbs(),
+	"system:serviceaccount:shop:steerer":   {"create", "get", "list", "browse", "read-result", "update", "delete", "cancel", "run", "erase"},
 }
 
 // ReviewAccess implements fencing.AccessReviewer.

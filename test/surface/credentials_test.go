@@ -37,6 +37,14 @@ const (
 	scaler          credential = "the scaler's token"
 )
 
+// The credentials of TestOnlyOwnersAndReadersOfPayloadsGetAHandlersText, named like their accounts.
+const (
+	viewer  credential = "viewer"
+	owner   credential = "owner"
+	admin   credential = "admin"
+	steerer credential = "steerer" // every verb but those that give payloads
+)
+
 // columns are those of the table, in its order.
 var columns = []credential{
 	none, plain, otherCA, serverCert, operatorCert, garbage, ownAudience, otherAudience, otherNamespace, stranger, submitter, keeper, workerToken, member,
@@ -88,6 +96,8 @@ func (w *world) bearer(c credential) string {
 		return of(namespace, "worker", runtimeconfig.TokenAudience)
 	case member:
 		return of(namespace, "member", runtimeconfig.TokenAudience)
+	case viewer, owner, admin, steerer:
+		return of(namespace, string(c), runtimeconfig.TokenAudience)
 	case scaler:
 		return of(operatorNamespace, "scaler", runtimeconfig.TokenAudience)
 	default:

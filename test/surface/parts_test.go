@@ -46,6 +46,7 @@ type world struct {
 	authority *transporttest.Authority
 	foreign   *transporttest.Authority // another CA
 	trusted   atomic.Bool              // the switch of the intake
+	reports   *flowstats.Registry
 	// at says where each listener is: an address, or the path of a socket.
 	at map[listener]string
 }
@@ -55,9 +56,9 @@ func newWorld(t *testing.T) *world {
 	w := &world{
 		t: t, cluster: newCluster(t), authority: transporttest.NewAuthority(t), foreign: transporttest.NewAuthority(t), at: map[listener]string{},
 	}
+	w.startCollector()
 	w.startProducer()
 	w.startWorker()
-	w.startCollector()
 	return w
 }
 
@@ -120,15 +121,20 @@ func document[T runtimeconfig.Producer | runtimeconfig.Worker](t *testing.T, dir
 func (w *world) startProducer() {
 	w.t.Helper()
 	dir, guard := w.mount(producerHost), w.cluster.guard(w.t, w.trusted.Load)
+	if err := os.WriteFile(filepath.Join(dir, "token"), []byte(w.bearer(member)), 0o600); err != nil {
+		w.t.Fatal(err)
+	}
 	w.at[producerStreams], w.at[producerIntake] = testkit.FreeAddress(w.t), testkit.FreeAddress(w.t)
 	w.at[producerHealth], w.at[producerMetrics] = testkit.FreeAddress(w.t), testkit.FreeAddress(w.t)
 	w.at[intakeSocket], w.at[producerSocket] = filepath.Join(dir, "intake.sock"), filepath.Join(dir, "producer.sock")
 	w.run(func(ctx context.Context) error {
 		return producer.Run(ctx, producer.Options{
-			Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "producer-uid", BootNonce: "boot"},
+			Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "member-uid", BootNonce: "boot"},
 			ConfigFile: document(w.t, dir, runtimeconfig.Producer{
 				Namespace: namespace, Flow: flowName, FlowUID: "flow-uid", QueueType: "Memory", Intake: runtimeconfig.IntakeOpen,
 				BacklogMaxJobs: 10_000, BacklogMaxBytes: 1 << 30, DeduplicationSec: 600, MaxAttempts: 5,
+				ResultRetentionSec: 600, ResultsMaxBytes: 1 << 20, BackoffInitialMS: 1, BackoffMaxMS: 1,
+				OperatorAddress: w.at[operatorReports], OperatorHost: operatorHost,
 			}),
 			CAFile: w.authority.CAFile(), TLSDir: dir, TokenFile: filepath.Join(dir, "token"), APIDir: dir, DataDir: dir,
 			IntakeSocket: w.at[intakeSocket], ProducerSocket: w.at[producerSocket], LossFile: filepath.Join(dir, "loss"), HaltFile: filepath.Join(dir, "halt"),
@@ -153,7 +159,7 @@ func (w *world) startWorker() {
 			Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "worker-uid", BootNonce: "boot"},
 			ConfigFile: document(w.t, dir, runtimeconfig.Worker{
 				Namespace: namespace, Pool: poolName, Flow: flowName, ProducerAddress: w.at[producerStreams], ProducerHost: producerHost,
-				Window: 1, Concurrency: 1, Handler: runtimeconfig.HandlerStream, HandlerTimeoutSec: 60,
+				Window: 2, Concurrency: 2, Handler: runtimeconfig.HandlerStream, HandlerTimeoutSec: 60,
 			}),
 			CAFile: w.authority.CAFile(), TLSDir: dir, TokenFile: filepath.Join(dir, "token"),
 			DrainSocket: w.at[drainSocket], AppSocket: w.at[appSocket],
@@ -180,8 +186,9 @@ func (w *world) startCollector() {
 	}
 	w.at[operatorReports] = socket.Addr().String()
 	judge := flowstats.ByReview(w.cluster.client(w.t))
+	w.reports = flowstats.NewRegistry(clock.RealClock{}, time.Second)
 	server := &flowstats.Server{
-		TLS: serving, Registry: flowstats.NewRegistry(clock.RealClock{}, time.Second), Log: logr.Discard(),
+		TLS: serving, Registry: w.reports, Log: logr.Discard(),
 		Identify: flowstats.TokenIdentity(w.cluster.client(w.t), judge),
 	}
 	var changes scalemetrics.Signal

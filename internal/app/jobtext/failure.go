@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -19,8 +20,14 @@ var (
 	plainStatus = regexp.MustCompile(`^the (handler answered|command exited with code) \d+($| \(the task declares)`)
 )
 
+// isRedacted reports whether a reason lacks the handler's text. Its status is then worth showing.
+func isRedacted(reason string) bool { return strings.HasSuffix(reason, redact.Notice) }
+
 // Failure returns a reason with the handler's own message first.
 func Failure(reason string) string {
+	if isRedacted(reason) {
+		return reason
+	}
 	if message := Group(reason); message != reason {
 		return message
 	}
@@ -33,7 +40,12 @@ func Failure(reason string) string {
 
 // Group returns the reason of a group of dead letters. It only removes a prefix, so that --group can
 // take the result.
-func Group(reason string) string { return leadingStatus.ReplaceAllString(reason, "") }
+func Group(reason string) string {
+	if isRedacted(reason) {
+		return reason
+	}
+	return leadingStatus.ReplaceAllString(reason, "")
+}
 
 // Warning does the same for the reason that a producer's warning quotes.
 func Warning(warning string) string { return quotedStatus.ReplaceAllString(warning, `"`) }

@@ -7,17 +7,20 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/producer/redact"
 )
 
 var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
 func TestFailureLeadsWithTheMessage(t *testing.T) {
 	const timeout = "the job timed out, and the command exited with code 1; response: row 7"
+	const hidden = "the handler answered 500; response: KeyError " + redact.Notice
 	for reason, want := range map[string]string{
 		"the handler answered 500; response: KeyError: 'a'": "KeyError: 'a'",
 		"the handler answered 404; response: no route":      "no route; the handler answered 404",
 		"the command exited with code 2; response: no file": "no file; the command exited with code 2",
 		"the handler answered 500":                          "the handler answered 500",
+		hidden:                                              hidden,
 		timeout:                                             timeout,
 	} {
 		if got := Failure(reason); got != want || !strings.HasSuffix(reason, Group(reason)) {

@@ -14,7 +14,8 @@ import (
 // DefaultType is the CloudEvents type of a job that was submitted without one.
 const DefaultType = cloudevents.DefaultType
 
-// Job describes a job without its payload.
+// Job describes a job without its payload. Its reasons and its progress message have the handler's text
+// only if the caller owns the job or may read its payload.
 type Job struct {
 	ID       string `json:"id"`
 	Sequence int64  `json:"sequence"`
@@ -86,6 +87,10 @@ type Progress struct {
 	Message string    `json:"message,omitempty"`
 	At      time.Time `json:"at,omitzero"`
 }
+
+// ProgressWarning starts a progress message by which a handler asks for attention. It is a convention
+// instead of a field, so that every SDK and every released sidecar can pass it on.
+const ProgressWarning = "Warning: "
 
 // Attempt is one finished run of a job.
 type Attempt struct {

@@ -125,6 +125,7 @@ func (s Service) BatchJobs(ctx context.Context, name string, q endpoint.JobQuery
 	}
 	q.Limit = pageLimit(q.Limit)
 	members, next, err := s.scanBatch(ctx, b, q)
+	s.hideInMembers(ctx, b.Owner, members)
 	page := endpoint.JobPage{Next: next}
 	for _, m := range members {
 		page.Jobs = append(page.Jobs, m.JobSummary)
@@ -168,7 +169,7 @@ func (s Service) CancelBatch(ctx context.Context, name string, q endpoint.JobQue
 	if err != nil {
 		return endpoint.BulkCancellation{}, err
 	}
-	mayCancelAll := sync.OnceValue(func() bool { return s.Caller.check(transport.VerbCancel) == nil })
+	mayCancelAll := sync.OnceValue(func() bool { return s.Caller.check(ctx, transport.VerbCancel) == nil })
 	var refs []queue.JobRef
 	for _, m := range members {
 		if !m.foreign || mayCancelAll() {
@@ -227,8 +228,9 @@ func (s Service) BatchResults(ctx context.Context, name string, after int64, lim
 	if err != nil {
 		return nil, 0, err
 	}
-	mayReadAll := sync.OnceValue(func() error { return s.Caller.check(transport.VerbReadResult) })
-	mayLookUp := sync.OnceValue(func() bool { return s.Caller.check(transport.VerbGet) == nil || mayReadAll() == nil })
+	s.hideInMembers(ctx, b.Owner, members)
+	mayReadAll := sync.OnceValue(func() error { return s.Caller.check(ctx, transport.VerbReadResult) })
+	mayLookUp := sync.OnceValue(func() bool { return s.Caller.check(ctx, transport.VerbGet) == nil || mayReadAll() == nil })
 	var confirmed []string
 	for _, m := range members {
 		if m.Status == queue.StatusConfirmed {

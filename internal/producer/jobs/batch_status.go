@@ -116,7 +116,7 @@ func (s Service) blocker(ctx context.Context, b *batches.Batch, stats endpoint.P
 	}
 	const remedy = " Redrive, replace or drop that dead letter."
 	// Another account may have replaced the job.
-	if details, err := s.Producer.Inspect(ctx, job.MessageID); err != nil || !s.mayKnowJobsOf(details.Submitter) {
+	if details, err := s.Producer.Inspect(ctx, job.MessageID); err != nil || !s.mayKnowJobsOf(ctx, details.Submitter) {
 		return "A job waits behind a dead letter of its key." + remedy
 	}
 	return fmt.Sprintf("Job %q waits behind a dead letter of its key %q.", job.MessageID, job.Schedule.Key) + remedy
@@ -223,7 +223,7 @@ func (s Service) BatchOf(ctx context.Context, ref queue.JobRef) string {
 	if !ok {
 		return ""
 	}
-	if b := producer.Batches().BatchOf(ctx, ref); b != nil && s.mayKnowJobsOf(b.Owner) {
+	if b := producer.Batches().BatchOf(ctx, ref); b != nil && s.mayKnowJobsOf(ctx, b.Owner) {
 		return b.ID()
 	}
 	return ""

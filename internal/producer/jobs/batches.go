@@ -122,7 +122,7 @@ func (s Service) CloseBatch(ctx context.Context, name string, create bool) (jobj
 	}
 	b, err := s.Producer.Batches().Close(ctx, id)
 	if b == nil && err == nil && create && !strings.Contains(name, batches.Separator) {
-		if err := s.Caller.check(transport.VerbCreate); err != nil {
+		if err := s.Caller.check(ctx, transport.VerbCreate); err != nil {
 			return jobjson.Batch{}, err
 		}
 		b, err = s.Producer.Batches().CloseEmpty(ctx, s.Caller.Owner(), name)
@@ -151,7 +151,7 @@ func (s Service) batchID(ctx context.Context, verb, name string) (string, error)
 	if id == batches.ID(s.Caller.Owner(), bare) {
 		return id, nil
 	}
-	return id, errors.Join(protocol.CheckID("the id of a batch", id), s.Caller.check(verb))
+	return id, errors.Join(protocol.CheckID("the id of a batch", id), s.Caller.check(ctx, verb))
 }
 
 func (s Service) findBatch(ctx context.Context, verb, name string) (*batches.Batch, error) {
@@ -178,7 +178,7 @@ func (s Service) findBatchToRead(ctx context.Context, verb, name string) (*batch
 	if _, absent := errors.AsType[*Error](err); !absent || strings.Contains(name, batches.Separator) {
 		return b, err
 	}
-	if refusal, ok := errors.AsType[*transport.Refusal](s.Caller.check(verb)); ok && refusal.Label == transport.LabelForbidden {
+	if refusal, ok := errors.AsType[*transport.Refusal](s.Caller.check(ctx, verb)); ok && refusal.Label == transport.LabelForbidden {
 		return nil, err
 	} else if ok {
 		return nil, refusal

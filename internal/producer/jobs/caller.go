@@ -1,6 +1,8 @@
 package jobs
 
 import (
+	"context"
+
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
@@ -37,7 +39,7 @@ var (
 )
 
 // Identify returns the sender of one request if it has a verb, and otherwise a *transport.Refusal.
-type Identify func(verb string) (transport.Submitter, error)
+type Identify func(ctx context.Context, verb string) (transport.Submitter, error)
 
 // Caller is the admitted sender of one request.
 type Caller struct {
@@ -47,10 +49,10 @@ type Caller struct {
 }
 
 // Admit returns the caller if it has one of the rights.
-func (rights Rights) Admit(identify Identify) (Caller, error) {
+func (rights Rights) Admit(ctx context.Context, identify Identify) (Caller, error) {
 	var refusal *transport.Refusal
 	for _, verb := range rights {
-		who, err := identify(verb)
+		who, err := identify(ctx, verb)
 		if err == nil {
 			return Caller{Submitter: who, admittedBy: verb, identify: identify}, nil
 		}
@@ -65,7 +67,7 @@ func (rights Rights) Admit(identify Identify) (Caller, error) {
 }
 
 // check returns a *transport.Refusal unless the caller has a verb.
-func (c Caller) check(verb string) error {
+func (c Caller) check(ctx context.Context, verb string) error {
 	if verb == c.admittedBy {
 		return nil
 	}
@@ -73,7 +75,7 @@ func (c Caller) check(verb string) error {
 	if (c.Neighbour || c.Member) && !Tokenless(verb) {
 		return NeedsToken(verb)
 	}
-	if _, err := c.identify(verb); err != nil {
+	if _, err := c.identify(ctx, verb); err != nil {
 		return transport.AsRefusal(err)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -32,7 +34,7 @@ const DamagedAdvice = "Its payload cannot be read. Drop the dead letter and subm
 
 // DeadLetterFilter selects dead letters. A zero field matches all of them.
 type DeadLetterFilter struct {
-	// Reason is a part of the reason. IDPrefix is the start of the id: a source, or a submitter.
+	// Reason is a part of the reason, as the caller may read it. IDPrefix is the start of the id: a source, or a submitter.
 	Reason, IDPrefix string
 	// From and To bound when the job became a dead letter: From <= Since < To.
 	From, To time.Time
@@ -40,17 +42,31 @@ type DeadLetterFilter struct {
 	Type string
 }
 
-func (f DeadLetterFilter) matches(l jobjson.DeadLetter) bool {
-	textMatches := strings.Contains(l.Reason, f.Reason) && strings.HasPrefix(l.ID, f.IDPrefix)
+func (f DeadLetterFilter) matchesBesidesReason(l jobjson.DeadLetter) bool {
 	beforeEnd := f.To.IsZero() || l.Since.Before(f.To)
 	inPeriod := !l.Since.Before(f.From) && beforeEnd
-	return textMatches && inPeriod && cloudevents.Selects(f.Type, l.Type)
+	return strings.HasPrefix(l.ID, f.IDPrefix) && inPeriod && cloudevents.Selects(f.Type, l.Type)
+}
+
+// matchesReason ignores the words of redact.Notice, or a drop by "payload" would take every hidden reason.
+func (f DeadLetterFilter) matchesReason(l jobjson.DeadLetter) bool {
+	if strings.Contains(f.Reason, redact.Notice) {
+		return strings.Contains(l.Reason, f.Reason)
+	}
+	return strings.Contains(strings.TrimSuffix(l.Reason, redact.Notice), f.Reason)
 }
 
 // DeadLetters returns at most limit matching dead letters with a sequence above after, in ascending
 // order. next is the after of the following page, or 0 at the end. They have their types if the
 // filter has one.
 func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (letters []jobjson.DeadLetter, next int64, err error) {
+	letters, next, err = s.FindDeadLetters(ctx, filter, after, limit)
+	_ = s.hideInDeadLetters(ctx, letters)
+	return letters, next, err
+}
+
+// FindDeadLetters is DeadLetters for a decision. Its reasons are not for the caller to read.
+func (s Service) FindDeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (letters []jobjson.DeadLetter, next int64, err error) {
 	if limit == 0 {
 		return nil, 0, nil
 	}
@@ -60,26 +76,41 @@ func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after
 	}
 	for seen := 0; seen < MaxScan; seen += size {
 		page, err := s.readDeadLetters(ctx, after, size)
-		if err == nil && filter.Type != "" {
-			err = s.readTypes(ctx, page)
-		}
 		if err != nil {
 			return nil, 0, err
 		}
-		for _, letter := range page {
-			after = letter.Sequence
-			if filter.matches(letter) {
-				letters = append(letters, letter)
-			}
-			if len(letters) == limit {
-				return letters, after, nil
-			}
+		matching, err := s.selectDeadLetters(ctx, filter, slices.Clone(page))
+		if err != nil {
+			return nil, 0, err
+		}
+		letters = append(letters, matching...)
+		if len(letters) >= limit {
+			return letters[:limit], letters[limit-1].Sequence, nil
 		}
 		if len(page) < size {
 			return letters, 0, nil
 		}
+		after = page[size-1].Sequence
 	}
 	return letters, after, nil
+}
+
+// selectDeadLetters compares only what the caller may read, so that a filter reveals no hidden text. It
+// fails if a review does, because the selection could then be wrong.
+func (s Service) selectDeadLetters(ctx context.Context, filter DeadLetterFilter, letters []jobjson.DeadLetter) ([]jobjson.DeadLetter, error) {
+	if filter.Type != "" {
+		if err := s.readTypes(ctx, letters); err != nil {
+			return nil, err
+		}
+	}
+	letters = slices.DeleteFunc(letters, func(l jobjson.DeadLetter) bool { return !filter.matchesBesidesReason(l) })
+	if filter.Reason == "" {
+		return letters, nil
+	}
+	if err := s.hideInDeadLetters(ctx, letters); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(letters, func(l jobjson.DeadLetter) bool { return !filter.matchesReason(l) }), nil
 }
 
 func (s Service) readDeadLetters(ctx context.Context, after int64, limit int) ([]jobjson.DeadLetter, error) {
@@ -116,8 +147,16 @@ func (s Service) AddTypes(ctx context.Context, letters []jobjson.DeadLetter) err
 	return nil
 }
 
-// DeadLetter returns the dead letter with a sequence.
-func (s Service) DeadLetter(ctx context.Context, seq int64) (jobjson.DeadLetter, error) {
+// DescribeDeadLetter gives a dead letter of FindDeadLetter its type, and the reason that the caller may read.
+func (s Service) DescribeDeadLetter(ctx context.Context, letter jobjson.DeadLetter) (jobjson.DeadLetter, error) {
+	letters := []jobjson.DeadLetter{letter}
+	_ = s.hideInDeadLetters(ctx, letters)
+	err := s.AddTypes(ctx, letters)
+	return letters[0], err
+}
+
+// FindDeadLetter returns the dead letter with a sequence. Its reason is not for the caller to read.
+func (s Service) FindDeadLetter(ctx context.Context, seq int64) (jobjson.DeadLetter, error) {
 	letters, err := s.readDeadLetters(ctx, seq-1, 1)
 	if err != nil || len(letters) == 0 || letters[0].Sequence != seq {
 		return jobjson.DeadLetter{}, cmp.Or(err, endpoint.ErrNotFound)

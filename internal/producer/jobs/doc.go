@@ -4,5 +4,6 @@
 // streams go straight to the endpoint.
 //
 // A listener admits a caller with the Rights of an operation. Service then makes the checks that
-// depend on the job: whether it is the caller's own, and what a refusal may reveal.
+// depend on the job: whether it is the caller's own, what a refusal may reveal, and whether the caller may
+// read what the handler wrote about it.
 package jobs

@@ -27,8 +27,8 @@ const (
 // identityTimeout bounds the check of one verb.
 const identityTimeout = 5 * time.Second
 
-// Access is how one gRPC listener identifies the sender of a call; see Identify.
-type Access func(ctx context.Context, verb string) (transport.Submitter, error)
+// Access is how one gRPC listener identifies the sender of a call, by its context.
+type Access = Identify
 
 // ByToken identifies callers by their bearer token.
 func ByToken(authenticator transport.Authenticator) Access {

@@ -36,7 +36,8 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 		settings := producer.History()
 		job.Kept = jobjson.Kept{Logs: settings.Logs, Inputs: settings.Inputs}
 	}
-	if job.confidential() && s.Caller.check(transport.VerbReadPayload) != nil {
+	_ = s.hideText(ctx, job.text())
+	if job.confidential() && s.Caller.check(ctx, transport.VerbReadPayload) != nil {
 		job.Kept.Withheld = true
 		clear(job.Logs)
 		for i := range job.History {

@@ -91,7 +91,7 @@ func concurrently(count int, do func(n int)) {
 func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequence int64) (ReplacementPlan, error) {
 	old, err := s.record(ctx, s.readDigestAndDetails, readForgottenMember, job.MessageID)
 	if onlySequence != 0 && (err == nil || errors.Is(err, endpoint.ErrNotFound)) {
-		err = s.checkNamed(old, onlySequence)
+		err = s.checkNamed(ctx, old, onlySequence)
 	}
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
@@ -105,7 +105,7 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequ
 	case changesNothing(job, old.JobInfo) && endpoint.Repeats(job, old.digest):
 		return ReplacementPlan{found: old.StoreSeq}, nil
 	}
-	if err := s.mayReplace(old); err != nil {
+	if err := s.mayReplace(ctx, old); err != nil {
 		return ReplacementPlan{}, err
 	}
 	if old.Status == queue.StatusStored && old.Attempts == 0 && strings.HasPrefix(old.MessageID, waits.FinalStepPrefix) {
@@ -126,11 +126,11 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequ
 
 // checkNamed guards a replacement by full id, which can lie in another account's scope. Such a caller
 // must not create the id, or compare content without the right to replace it.
-func (s Service) checkNamed(old Record, sequence int64) error {
+func (s Service) checkNamed(ctx context.Context, old Record, sequence int64) error {
 	if old.StoreSeq != sequence || old.forgotten || old.Status == queue.StatusConfirmed {
 		return &Error{Problem: AlreadyFinished, Text: "no job with this id and sequence can be replaced; look the job up again"}
 	}
-	return s.mayReplace(old)
+	return s.mayReplace(ctx, old)
 }
 
 // Compare stores nothing, and answers each entry with the sequence of the job that has its id, if there
@@ -214,7 +214,7 @@ func changesNothing(job protocol.Job, old queue.JobInfo) bool {
 }
 
 // mayReplace lets the owner replace a job, and anyone else who could remove it.
-func (s Service) mayReplace(old Record) error {
+func (s Service) mayReplace(ctx context.Context, old Record) error {
 	if s.Caller.owns(old.Submitter) {
 		return nil
 	}
@@ -222,7 +222,7 @@ func (s Service) mayReplace(old Record) error {
 	if old.Status == queue.StatusDeadLettered || old.Status == queue.StatusDropped {
 		verb = transport.VerbDelete
 	}
-	err := s.Caller.check(verb)
+	err := s.Caller.check(ctx, verb)
 	if refusal, ok := errors.AsType[*transport.Refusal](err); ok && refusal.Label == transport.LabelForbidden {
 		explained := *refusal
 		explained.Reason = "the job of this id is not the caller's own, and " + refusal.Reason

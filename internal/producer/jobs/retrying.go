@@ -59,7 +59,7 @@ func (s Service) cancelRetrying(ctx context.Context, q endpoint.JobQuery, audit 
 	if q.Limit <= 0 {
 		q.Limit = MaxPage
 	}
-	page, err := s.Jobs(ctx, q)
+	page, err := s.readJobs(ctx, q)
 	if err != nil {
 		return endpoint.BulkCancellation{}, err
 	}

@@ -47,7 +47,7 @@ func (s *Server) admit(ctx context.Context, rights Rights) (Service, error) {
 	if producer == nil {
 		return Service{}, endpoint.ErrUnavailable
 	}
-	caller, err := rights.Admit(func(verb string) (transport.Submitter, error) { return s.Access(ctx, verb) })
+	caller, err := rights.Admit(ctx, s.Access)
 	return Service{Flow: producer, Producer: producer, Caller: caller, Log: s.Log}, err
 }
 

@@ -114,6 +114,9 @@ func (s Service) Result(ctx context.Context, wait time.Duration, ids ...string) 
 	if warning := s.Warning(ctx, job.JobDetails.JobDetails); warning != "" {
 		return nil, &WarningError{noResult(job.JobInfo), warning}
 	}
+	if job.Status == queue.StatusDeadLettered {
+		job.Reason = s.shownReason(ctx, job.JobDetails.JobDetails, job.Reason)
+	}
 	if job.result == nil {
 		return nil, noResult(job.JobInfo)
 	}
@@ -126,7 +129,7 @@ func (s Service) Cancel(ctx context.Context, reason string, force bool, ids ...s
 	cancel := s.Producer.Cancel
 	audit := s.Caller.audit(reason)
 	if force {
-		if err := s.Caller.check(transport.VerbCancel); err != nil {
+		if err := s.Caller.check(ctx, transport.VerbCancel); err != nil {
 			return endpoint.Cancellation{}, queue.JobRef{}, err
 		}
 		cancel = s.Producer.ForceCancel
@@ -232,13 +235,13 @@ func (s Service) find(ctx context.Context, verb string, ids []string) (Record, e
 			// The next id may name the job.
 		case err != nil:
 			return Record{}, err
-		case s.Caller.owns(job.Submitter) || s.Caller.check(verb) == nil:
+		case s.Caller.owns(job.Submitter) || s.Caller.check(ctx, verb) == nil:
 			return job, nil
 		default:
 			foreign = append(foreign, job)
 		}
 	}
-	err := s.Caller.check(verb)
+	err := s.Caller.check(ctx, verb)
 	if err == nil {
 		return Record{}, endpoint.ErrNotFound
 	}
@@ -246,7 +249,7 @@ func (s Service) find(ctx context.Context, verb string, ids []string) (Record, e
 	if refusal.Label != transport.LabelForbidden {
 		return Record{}, err
 	}
-	if s.Caller.check(transport.VerbGet) == nil {
+	if s.Caller.check(ctx, transport.VerbGet) == nil {
 		if len(foreign) == 0 {
 			return Record{}, endpoint.ErrNotFound
 		}

@@ -55,7 +55,7 @@ func (s Service) Warning(ctx context.Context, job queue.JobDetails) string {
 		subject = "waits for a retry while its submitter's jobs keep failing"
 	}
 	return fmt.Sprintf("Job %q %s. It last failed at %s with %q. %s",
-		job.MessageID, subject, endOf(last).UTC().Format(time.RFC3339), last.Reason, failingRemedy)
+		job.MessageID, subject, endOf(last).UTC().Format(time.RFC3339), s.shownReason(ctx, job, last.Reason), failingRemedy)
 }
 
 func endOf(a queue.Attempt) time.Time { return a.StartedAt.Add(a.Duration) }
@@ -69,7 +69,7 @@ func (s Service) waitsWhileOthersFail(ctx context.Context, job queue.JobDetails,
 	}
 	progress, err := producer.Progress(ctx, job.JobRef)
 	overdue := progress.Phase == delivery.JobRunnable && progress.NextTry.IsZero()
-	if err != nil || !overdue || !s.mayKnowJobsOf(job.Submitter) {
+	if err != nil || !overdue || !s.mayKnowJobsOf(ctx, job.Submitter) {
 		return false
 	}
 	failed := 1
@@ -108,8 +108,8 @@ func neighbours(ctx context.Context, producer *endpoint.Producer, seq int64) (re
 
 // mayKnowJobsOf reports whether the caller may learn which jobs an account has. The verb get only
 // shows a job whose id the caller knows.
-func (s Service) mayKnowJobsOf(submitter string) bool {
-	return s.Caller.owns(submitter) || s.Caller.check(transport.VerbBrowse) == nil
+func (s Service) mayKnowJobsOf(ctx context.Context, submitter string) bool {
+	return s.Caller.owns(submitter) || s.Caller.check(ctx, transport.VerbBrowse) == nil
 }
 
 // failuresInARow returns the failures at the end of an unfinished job's history.
@@ -138,9 +138,9 @@ func (s Service) batchWarning(ctx context.Context, b *batches.Batch) string {
 	job, err := s.Producer.Inspect(ctx, failures.Job)
 	run := failuresInARow(job.JobDetails)
 	// Another account may have replaced the job.
-	if err != nil || len(run) == 0 || job.Submitter != b.Owner || !s.mayKnowJobsOf(b.Owner) {
+	if err != nil || len(run) == 0 || job.Submitter != b.Owner || !s.mayKnowJobsOf(ctx, b.Owner) {
 		return ""
 	}
 	return fmt.Sprintf("The jobs of batch %q keep failing: %d attempts in a row, for example job %q with %q. %s",
-		b.Name, failures.Count, job.MessageID, run[len(run)-1].Reason, failingRemedy)
+		b.Name, failures.Count, job.MessageID, s.shownReason(ctx, job.JobDetails, run[len(run)-1].Reason), failingRemedy)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -52,7 +53,8 @@ func TestOnlyAJobThatKeepsFailingHasAWarning(t *testing.T) {
 	} {
 		job := queue.JobDetails{History: c.history}
 		job.MessageID, job.Status, job.Attempts = "a", c.status, c.attempts
-		got := Service{}.Warning(t.Context(), job)
+		job.Submitter = "ann"
+		got := serviceFor(t, nil, "ann", transport.VerbCreate).Warning(t.Context(), job)
 		if c.warns != (got != "") || c.warns && !strings.Contains(got, `"bad\n\x1b[2J\u202erow". `+failingRemedy) {
 			t.Errorf("%s: got the warning %q, want one: %v", name, got, c.warns)
 		}
@@ -104,7 +106,7 @@ func producerWith(t *testing.T, jobs ...storedJob) *endpoint.Producer {
 // serviceFor returns the service of a caller who has only one verb.
 func serviceFor(t *testing.T, producer *endpoint.Producer, account, granted string) Service {
 	t.Helper()
-	caller, err := Rights{granted}.Admit(func(verb string) (transport.Submitter, error) {
+	caller, err := Rights{granted}.Admit(t.Context(), func(_ context.Context, verb string) (transport.Submitter, error) {
 		if verb != granted {
 			return transport.Submitter{}, &transport.Refusal{Label: transport.LabelForbidden}
 		}
@@ -112,6 +114,9 @@ func serviceFor(t *testing.T, producer *endpoint.Producer, account, granted stri
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if producer == nil {
+		return Service{Caller: caller}
 	}
 	return Service{Flow: producer, Producer: producer, Caller: caller}
 }
@@ -165,7 +170,11 @@ func TestABatchWarnsOnlyOfItsOwnersJobsAndOnlyThoseWhoMayKnowThem(t *testing.T) 
 	} {
 		service := serviceFor(t, producer, c.caller, c.verb)
 		got := service.batchWarning(t.Context(), &batches.Batch{Owner: "ann", Name: "may", Failures: c.failures})
-		if c.warns != (got != "") || c.warns && !strings.Contains(got, `job "ann" with "bad\n\x1b[2J\u202erow". `+failingRemedy) {
+		reason := `bad\n\x1b[2J\u202erow`
+		if c.caller != "ann" {
+			reason = redact.Notice
+		}
+		if c.warns != (got != "") || c.warns && !strings.Contains(got, `job "ann" with "`+reason+`". `+failingRemedy) {
 			t.Errorf("%s: got the warning %q, want one: %v", name, got, c.warns)
 		}
 	}
