@@ -109,6 +109,11 @@ def time_out(name, fault):
     misbehave(name, fault)
 
 
+@app.task(attempts=1, timeout=1)
+def nap(seconds):
+    time.sleep(seconds)
+
+
 @app.task
 async def wait(name, cleanup):
     try:
@@ -148,7 +153,11 @@ def until_drain(name):
 
 
 if __name__ == "__main__":
-    note("workers")
+    note("workers" if not Path("ports").exists() else "imports")
     note("ports", os.environ["PORT"])
+    while Path("import.slow").exists():
+        time.sleep(0.02)
+    if Path("import.fails").exists():
+        raise ImportError("no such module")
     app.run(processes=True)
     note("returned")

@@ -1,5 +1,6 @@
 """The start and the end of run(processes=True). `workpulling run` would hide a leaked process by killing it."""
 
+import base64
 import http.client
 import json
 import signal
@@ -23,12 +24,17 @@ SHOP = "app.run(processes=True)"
 
 
 class Program(Bed):
-    def __init__(self, code):
+    def __init__(self, code="", command=(), files=None, **variables):
         super().__init__()
+        self.headers = {}
         self.port = self.enter_context(reserved_port())
         self.no_sidecar = self.enter_context(socket.socket())
         self.no_sidecar.bind(("127.0.0.1", 0))
-        self.process = self.start(sys.executable, "-c", HEAD + code, PORT=str(self.port))
+        for name, text in (files or {}).items():
+            (self.dir / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.dir / name).write_text(text)
+        command = command or (sys.executable, "-c", HEAD + code)
+        self.process = self.start(*command, PORT=str(self.port), **variables)
 
     def listens(self):
         with socket.socket() as probe:
@@ -40,8 +46,12 @@ class Program(Bed):
         self.callback(connection.close)
         url = "http://{}:{}".format(*self.no_sidecar.getsockname())
         headers = {"ce-workpullingmessageid": "a", "ce-type": task, "workpulling-job-url": url}
+        headers |= {"workpulling-max-log-bytes": "4096", **self.headers}
         connection.request("POST", "/", json.dumps(arguments), headers)
         return connection
+
+    def result(self):
+        return json.load(self.send().getresponse())
 
     def stop(self):
         self.process.terminate()
@@ -57,6 +67,13 @@ def test_no_process_outlives_the_worker(number):
         program.process.send_signal(number)
         assert program.process.wait(TIMEOUT) == (0 if number == signal.SIGTERM else -number)
         eventually(lambda: not any(map(runs, pids)))
+
+
+def test_a_preloaded_child_keeps_the_log_of_its_crash():
+    with Program("app.run(processes=True, preload=True)") as program:
+        answer = program.send("say", text="last words\n", fault="segfault").getresponse()
+        log = base64.b64decode(answer.getheader("workpulling-log").split()[1]).decode()
+        assert "last words\nFatal Python error" in log
 
 
 def test_a_task_stops_when_its_sidecar_disconnects():
@@ -94,29 +111,55 @@ workpulling.worker(handle).run(processes=True)
         assert program.log() == ""
 
 
-def test_hazards_are_reported_and_the_exit_is_clean():
+def test_preload_reports_hazards_and_exits_cleanly():
     code = """
 import logging.handlers, socket, sys, types
 threading.Thread(target=time.sleep, args=[600], name="mailer", daemon=True).start()
-database = socket.create_server(("127.0.0.1", 0))
-connection = socket.create_connection(database.getsockname())
-note("port", database.getsockname()[1])
+metrics = socket.create_server(("127.0.0.1", 0))
+pair = socket.socketpair()
+statsd = socket.socket(type=socket.SOCK_DGRAM)
+statsd.connect(metrics.getsockname())
+with socket.create_connection(metrics.getsockname()):
+    scrape = metrics.accept()
 sys.modules["torch.cuda"] = types.SimpleNamespace(is_initialized=lambda: True)
 log = logging.getLogger("shop")
 log.addHandler(logging.handlers.MemoryHandler(100, target=logging.StreamHandler()))
 atexit.register(print, "parent's atexit")
 print("at import", end="")
-workpulling.worker(lambda _: log.warning("buffered") or print("unfinished line", end="")).run(processes=True)
+worker = workpulling.worker(lambda _: log.warning("buffered") or print("unfinished line", end=""))
+worker.run(processes=True, preload=True)
 """
     with Program(code) as program:
         assert program.send().getresponse().status == 204
         program.stop()
-        hazards = ("thread 'mailer'", f"port {program.notes('port')[0]};", "CUDA")
-        for text in (*hazards, "parent's atexit", "at import", "buffered", "unfinished line"):
+        for text in ("thread 'mailer'", "CUDA", "parent's atexit", "at import", "buffered", "unfinished line"):
             assert program.log().count(text) == 1, text
 
 
-def test_a_child_has_no_connection_of_django_and_flushes_sentry_and_opentelemetry():
+@pytest.mark.parametrize(
+    ("code", "named"),
+    [
+        (
+            "server = socket.create_server(('127.0.0.1', 0)); held = socket.create_connection(server.getsockname())",
+            "connection to 127.0.0.1 port ",
+        ),
+        (
+            "server = socket.create_server('db.sock', family=socket.AF_UNIX)\n"
+            "held = socket.socket(socket.AF_UNIX); held.connect('db.sock')",
+            "connection to 'db.sock'",
+        ),
+        ("held = sqlite3.connect('shop.db'); held.execute('CREATE TABLE t (n)')", "/shop.db'"),
+    ],
+    ids=["tcp", "unix", "sqlite"],
+)
+def test_preload_refuses_an_open_connection(code, named):
+    with Program(f"import socket, sqlite3\n{code}\napp.run(processes=True, preload=True)") as program:
+        assert program.process.wait(TIMEOUT) == 1
+        assert named in program.log()
+        assert not program.notes("startups")
+
+
+def test_a_preloaded_child_has_no_connection_of_django_and_flushes_sentry_and_opentelemetry():
     for name in ("django", "sentry_sdk", "opentelemetry.sdk"):
         pytest.importorskip(name)
     code = """
@@ -135,7 +178,8 @@ provider.add_span_processor(export.BatchSpanProcessor(export.ConsoleSpanExporter
 def handle(_):
     sentry_sdk.capture_message("an event")
     trace.get_tracer("shop").start_span("a span").end()
-workpulling.worker(handle, startup=lambda: print("inherited", django.db.connection.connection)).run(processes=True)
+worker = workpulling.worker(handle, startup=lambda: print("inherited", django.db.connection.connection))
+worker.run(processes=True, preload=True)
 """
     with Program(code) as program:
         assert program.send().getresponse().status == 204
@@ -148,6 +192,11 @@ workpulling.worker(handle, startup=lambda: print("inherited", django.db.connecti
 def test_batched_workers_are_refused():
     with pytest.raises(ValueError, match="without processes=True"):
         batched_worker(max_size=2)(lambda payloads: payloads).run(processes=True)
+
+
+def test_preload_needs_processes():
+    with pytest.raises(ValueError, match="add processes=True"):
+        worker(lambda _: None).run(preload=True)
 
 
 def test_other_systems_use_threads(monkeypatch, caplog):

@@ -42,7 +42,8 @@ def await_end(pids):
 
 
 def kept_log(job):
-    [attempt] = job.wait(TIMEOUT).details["history"]
+    *delays, attempt = job.wait(TIMEOUT).details["history"]
+    assert all("no process ready" in delay["reason"] for delay in delays)
     return attempt.get("log", {}).get("text", "")
 
 
@@ -129,7 +130,7 @@ def test_a_hang_or_a_crash_fails_only_its_job_and_leaves_no_process(shop):
 def test_a_crash_keeps_the_end_of_its_own_log_and_the_traceback_of_its_own_fault(shop):
     assert kept_log(shop.submit("say", text="of the previous job\n")) == "of the previous job\n"
     assert kept_log(shop.submit("say", text="", fault="killed")) == ""
-    assert len(shop.notes("startups")) == 2  # both ran in one process
+    assert len(shop.notes("startups")) <= 3  # both ran in one process, which is being replaced
 
     crowded = shop.submit("say", text="no newline", fault="segfault", threads=50)
     flood = shop.submit("say", text="flood\n", fault="segfault", times=2000)
@@ -173,7 +174,7 @@ def test_a_process_is_reused_until_it_asks_for_a_replacement_or_dies(shop):
     await_end([shop.submit("orphan").result(TIMEOUT)])  # a zombie would remain in /proc
     shop.submit("misbehave", name="leak", fault="replace").result(TIMEOUT)
     await_end(shop.notes("leak"))
-    assert shop.notes("startups")[1:] == shop.notes("exits") == shop.notes("leak")[:1]
+    assert shop.notes("startups")[1:2] == shop.notes("exits") == shop.notes("leak")[:1]
 
     shop.submit("echo", value=1).result(TIMEOUT)
     os.kill(shop.notes("startups")[-1], signal.SIGKILL)
@@ -184,13 +185,36 @@ def test_a_slow_or_failing_startup_costs_no_attempt(shop):
     for name in ("startup.slow", "startup.fails", "late.end"):
         (shop.dir / name).touch()
     job = shop.submit("hold", name="late")
-    eventually(lambda: job.status().phase == "scheduled")
-    assert len(shop.notes("startups")) == 2
+    eventually(lambda: job.status().phase == "scheduled" and len(shop.notes("startups")) == 2)
     (shop.dir / "startup.slow").unlink()
     eventually(lambda: "the next process starts in 1 s" in shop.log())
     (shop.dir / "startup.fails").unlink()
     assert job.result(TIMEOUT) == 1
     assert "OSError: no database" in shop.log()
+
+
+def test_the_start_of_a_process_does_not_count_toward_a_timeout(shop):
+    """The first job needs a further process, and the second a replacement."""
+    for started in (1, 2):
+        (shop.dir / "import.slow").touch()
+        if started == 2:
+            os.kill(shop.notes("startups")[-1], signal.SIGKILL)
+            eventually(lambda: "an idle process" in shop.log())
+        job = shop.submit("nap", seconds=0.7)
+        eventually(lambda job=job: job.status().phase == "scheduled")
+        assert len(shop.notes("startups")) == started
+        (shop.dir / "import.slow").unlink()
+        assert job.result(TIMEOUT) is None
+
+
+def test_a_program_that_no_longer_starts_is_reported_once_and_costs_no_attempt(shop):
+    for name in ("import.fails", "late.end"):
+        (shop.dir / name).touch()
+    jobs = [shop.submit("hold", name="late") for _ in range(3)]
+    eventually(lambda: "before it reached run()" in shop.log())
+    (shop.dir / "import.fails").unlink()
+    assert [job.result(TIMEOUT) for job in jobs] == [1, 1, 1]
+    assert shop.log().count("Traceback") == shop.log().count("ImportError: no such module") == 1
 
 
 def test_probes_and_stray_requests_need_no_process(shop):

@@ -3,19 +3,20 @@
 import asyncio
 import atexit
 import importlib
+import os
 import signal
 import socket
 import sys
-from typing import Protocol
+from typing import NoReturn, Protocol
 
 from ._answer import REPLACE_WORKER, Answer
 from ._crash_log import SharedTail, redirect_faults_from_stderr, send_faults_to
 from ._errors import Cancelled
 from ._forking import flush_reports
+from ._interpreter import Handover
 from ._job import Job, log, running
 from ._process import restore_signals_in_children, threads
-from ._server import MAX_HEADER_BYTES
-from ._stream import END_OF_HEAD, encode, parse_head
+from ._stream import END_OF_HEAD, MAX_HEADER_BYTES, encode, parse_head
 
 try:
     _new_loop = importlib.import_module("uvloop").new_event_loop
@@ -24,6 +25,8 @@ except ImportError:
 
 LAST_ANSWER = "x-workpulling-process-exits"
 """This header tells the supervisor to send no further job. The sidecar ignores it."""
+REACHED_RUN = b"run"
+"""Is the tail of a child that has reached run, until its first job."""
 
 
 class JobService(Protocol):
@@ -36,12 +39,19 @@ class JobService(Protocol):
     async def _serve_job(self, body: bytes, job: Job) -> Answer: ...
 
 
-class Runner:
-    def __init__(self, service: JobService, supervisor: socket.socket, tail: SharedTail, fault_pipe: int) -> None:
+def run_child(service: JobService, handover: Handover) -> NoReturn:
+    """Does not return, because the rest of the program is the supervisor's."""
+    if handover.pid != os.getpid():  # as another supervisor, it would start processes without end
+        sys.exit("processes=True runs the program again, so a subprocess must not call run; pass preload=True")
+    os._exit(_Runner(service, handover).run())
+
+
+class _Runner:
+    def __init__(self, service: JobService, handover: Handover) -> None:
         self._service = service
-        self._supervisor = supervisor
-        self._tail = tail
-        self._fault_pipe = fault_pipe
+        self._supervisor = socket.socket(fileno=handover.supervisor)
+        self._tail = SharedTail(handover.tail)
+        self._fault_pipe = handover.fault_pipe
         self._is_async = all(service._async_handlers)
         self._job: Job | None = None
         self._exiting = False
@@ -49,7 +59,7 @@ class Runner:
 
     def run(self) -> int:
         """Returns the exit code."""
-        atexit._clear()  # those functions are the supervisor's, and may delete files that the other children use
+        self._tail.write(0, REACHED_RUN)
         send_faults_to(self._fault_pipe)
         restore_signals_in_children()
         self._loop: asyncio.AbstractEventLoop = _new_loop()

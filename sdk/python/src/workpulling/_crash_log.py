@@ -3,6 +3,7 @@
 Both pass through memory, so the file system may be read-only.
 """
 
+import ctypes
 import faulthandler
 import gc
 import io
@@ -17,16 +18,30 @@ from ._answer import OWN_FRAME
 _MAX_TAIL_BYTES = 32 << 10
 _SLOT_HEAD = struct.Struct("QQ")  # the size of the log, and that of its tail
 _SLOT_BYTES = _SLOT_HEAD.size + _MAX_TAIL_BYTES
+_MEMORY_BYTES = 2 * _SLOT_BYTES + 8  # ends with the number of writes
+_MFD_CLOEXEC = 1
 _MAX_REPORT_BYTES = 1 << 20
 _SUMMARY_BYTES = 1024
+
+
+def tail_memory() -> io.FileIO:
+    """Returns a file in memory, because an anonymous mapping would not reach a fresh interpreter."""
+    # Builds of Python for an old C library lack os.memfd_create.
+    descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"workpulling-log", _MFD_CLOEXEC)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    memory = io.FileIO(descriptor, "r+")
+    memory.truncate(_MEMORY_BYTES)
+    return memory
 
 
 class SharedTail:
     """Has two slots, so that a kill during a write leaves the previous tail whole. Neither side ever waits."""
 
-    def __init__(self) -> None:
-        self._slots = mmap.mmap(-1, 2 * _SLOT_BYTES)
-        self._writes = memoryview(mmap.mmap(-1, 8)).cast("Q")
+    def __init__(self, memory: int) -> None:
+        """memory is the descriptor of a tail_memory. The caller can then close it."""
+        self._slots = mmap.mmap(memory, _MEMORY_BYTES)
+        self._writes = memoryview(self._slots)[2 * _SLOT_BYTES :].cast("Q")
 
     def write(self, size: int, tail: bytes) -> None:
         writes = self._writes[0] + 1

@@ -13,12 +13,11 @@ from typing import Any
 import uvicorn
 
 from ._process import restore_signals_in_children, threads
+from ._stream import MAX_HEADER_BYTES
 
 # SIGTERM arrives after the drain, so a job that still runs has had its time.
 JOB_SECONDS = 3
 _CLEANUP_SECONDS = 2
-# A job's attributes have up to 16 KiB, which the sidecar's percent-encoding can triple.
-MAX_HEADER_BYTES = 64 << 10
 # After a handler has held the GIL, an overdue timer would close a connection on which the next job has arrived.
 _KEEP_ALIVE_SECONDS = 365 * 86400
 

@@ -6,9 +6,10 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ._answer import Answer
-from ._server import MAX_HEADER_BYTES
 
 END_OF_HEAD = b"\r\n\r\n"
+# A job's attributes have up to 16 KiB, which the sidecar's percent-encoding can triple.
+MAX_HEADER_BYTES = 64 << 10
 
 
 class Message(NamedTuple):

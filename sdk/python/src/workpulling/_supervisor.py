@@ -4,10 +4,12 @@ It must be able to fork at any time, so it has no thread and no event loop, and 
 includes log handlers: Sentry's would start a thread, and open a connection that later children would share.
 """
 
+import atexit
 import collections
 import contextlib
 import dataclasses
 import faulthandler
+import functools
 import http.client
 import io
 import json
@@ -19,13 +21,13 @@ import socket
 import sys
 import threading
 import time
-from typing import NamedTuple
+from typing import NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
-from . import _guard
+from . import _guard, _interpreter
 from ._answer import Answer, answer_unless_job
-from ._child import LAST_ANSWER, JobService, Runner
-from ._crash_log import FaultPipe, SharedTail, summary_of_fault
+from ._child import LAST_ANSWER, REACHED_RUN, JobService, run_child
+from ._crash_log import FaultPipe, SharedTail, summary_of_fault, tail_memory
 from ._forking import flush_output, prepare_to_fork
 from ._job import Job
 from ._job_log import log_header
@@ -37,8 +39,16 @@ _CHECK_SECONDS = 0.5
 _TIMEOUT_GRACE = 2  # the sidecar can restart the whole worker 5 s after a task's timeout
 _CANCEL_GRACE = 10
 _EXIT_GRACE = 5
-_MAX_WAIT_SECONDS = 1  # for a child, because the job's timeout already runs
+# A job's timeout runs while it waits for a child. After more than a moment, it is therefore delayed to start anew.
+_MAX_WAIT_SECONDS = 0.1
+# Until then it keeps its slot, or a backlog would pass through in a tight loop. A pool's shortest timeout is a second.
+_MAX_HOLD_SECONDS = 0.5
+_SLOW_START_SECONDS = 30
 _MAX_BACKOFF_SECONDS = 30
+_RUNS_AGAIN = (
+    "each process runs the program again up to that call, so move code that binds a port, takes a lock or must run "
+    "only once into a program of its own, or pass preload=True"
+)
 
 
 class _Request(NamedTuple):
@@ -63,6 +73,10 @@ class _Child:
     def free(self) -> bool:
         return self.started and not (self.request or self.stopping or self.stream.closed)
 
+    @property
+    def importing(self) -> bool:
+        return not self.started and self.tail.read()[1] != REACHED_RUN
+
     def stop(self, grace: float) -> None:
         self.kill_at = min(self.kill_at, time.monotonic() + grace)
         if not self.stopping:
@@ -71,21 +85,24 @@ class _Child:
 
 
 class Supervisor:
-    def __init__(self, service: JobService) -> None:
+    def __init__(self, service: JobService, preload: bool) -> None:
         self._service = service
+        self._preload = preload
         self._selector = selectors.PollSelector()  # an epoll instance would be shared with the children
         self._signals, self._signal_writer = socket.socketpair()
         self._children: dict[int, _Child] = {}
         self._waiting = collections.deque[_Request]()
         self._next_check = self._next_fork = 0.0
         self._backoff = 1
-        self._startup_limit = math.inf
+        self._wanted = 1  # the most jobs that there have been at once
+        self._has_just_started = False
+        self._first_start_seconds = math.inf
         self._shutdown_at: float | None = None
 
     def serve(self, port: int) -> None:
         if threading.current_thread() is not threading.main_thread():
             raise RuntimeError("processes=True needs signals, so call run on the main thread")
-        prepare_to_fork()
+        prepare_to_fork(self._preload)
         self._signal_writer.setblocking(False)
         self._selector.register(self._signals, selectors.EVENT_READ, self._on_signals)
         signal.set_wakeup_fd(self._signal_writer.fileno())
@@ -108,19 +125,24 @@ class Supervisor:
     def _start_first_child(self) -> None:
         began = time.monotonic()
         self._fork()
-        while any(not child.started for child in self._children.values()):
+        (first,) = self._children.values()
+        report_at = began + _SLOW_START_SECONDS
+        while self._children and not first.started:
             self._step()
-        # Once the port is open, no probe would notice a startup hook that hangs.
-        self._startup_limit = 60 + 10 * (time.monotonic() - began)
+            if first.importing and time.monotonic() >= report_at:
+                log_to_stderr(f"the first process has not reached run() after {_SLOW_START_SECONDS} s; {_RUNS_AGAIN}")
+                report_at = math.inf
+        self._first_start_seconds = time.monotonic() - began
 
     def _step(self) -> None:
-        wait_ends = self._waiting[0].arrived + _MAX_WAIT_SECONDS if self._waiting else math.inf
+        wait_ends = self._waiting[0].arrived + _MAX_HOLD_SECONDS if self._waiting else math.inf
         for key, _ in self._selector.select(min(self._next_check, wait_ends) - time.monotonic()):
             key.data()
         now = time.monotonic()
-        self._delay_waiting(now - _MAX_WAIT_SECONDS)
         if self._shutdown_at is None:
             self._dispatch(now)
+            self._start_missing_children(now)
+        self._delay_waiting(now - _MAX_HOLD_SECONDS)
         if now >= self._next_check:
             for child in self._children.values():
                 self._check(child, now)
@@ -145,15 +167,30 @@ class Supervisor:
             self._waiting.popleft().sidecar.send(delay)
 
     def _dispatch(self, now: float) -> None:
-        """Needs no limit on the children, because the sidecar sends at most spec.concurrency jobs at once."""
         for child in self._children.values():
-            if self._waiting and child.free:
-                child.request = self._waiting.popleft()
-                child.tail.write(0, b"")  # it has the previous job's lines
-                child.sent_tail = None
-                child.stream.send(child.request.message.raw)
-        starting = sum(not child.started for child in self._children.values())
-        missing = len(self._waiting) - starting if self._children else 1
+            if not child.free:
+                continue
+            self._delay_waiting(now - _MAX_WAIT_SECONDS)
+            if not self._waiting:
+                return
+            child.request = self._waiting.popleft()
+            child.tail.write(0, b"")  # it has the previous job's lines
+            child.sent_tail = None
+            child.stream.send(child.request.message.raw)
+
+    def _count_jobs(self) -> None:
+        """Needs no limit, because the sidecar sends at most spec.concurrency jobs at once."""
+        running = [child.request for child in self._children.values() if child.request]
+        self._wanted = max(self._wanted, sum(not request.sidecar.closed for request in (*running, *self._waiting)))
+
+    def _start_missing_children(self, now: float) -> None:
+        """Lets one child go ahead of the others, so that a program that no longer starts is reported once."""
+        if self._waiting:
+            self._count_jobs()
+        missing = self._wanted - len(self._children)
+        if missing > 0 and not self._has_just_started:
+            missing = 1 if all(child.started for child in self._children.values()) else 0
+        self._has_just_started = False
         while missing > 0 and now >= self._next_fork:
             self._fork()
             missing -= 1
@@ -164,16 +201,25 @@ class Supervisor:
         stream = Stream(ours, self._selector, lambda _, answer: self._on_answer(child, answer))
         faults = FaultPipe(self._selector)
         try:
-            with theirs, io.FileIO(faults.writer, "w"):
-                tail = SharedTail()
-                runner = Runner(self._service, theirs, tail, faults.writer)
-                guard = _guard.spawn(runner.run, theirs, self._close_sockets)
+            with theirs, io.FileIO(faults.writer, "w"), tail_memory() as memory:
+                tail = SharedTail(memory.fileno())
+                work = functools.partial(self._become_child, theirs.fileno(), memory.fileno(), faults.writer)
+                guard = _guard.spawn(work, theirs, self._close_sockets)
         except OSError as error:
             stream.close()
             faults.close()
             return self._back_off(f"the worker cannot fork ({error}); raise its limits, or lower spec.concurrency")
-        child = _Child(guard, stream, tail, faults, kill_at=time.monotonic() + self._startup_limit)
+        # Once the port is open, no probe would notice a start that hangs. The children may all share one core.
+        limit = 60 + 10 * self._first_start_seconds * self._wanted
+        child = _Child(guard, stream, tail, faults, kill_at=time.monotonic() + limit)
         self._children[guard] = child
+
+    def _become_child(self, connection: int, tail: int, fault_pipe: int) -> NoReturn:
+        handover = _interpreter.Handover(os.getpid(), connection, tail, fault_pipe)
+        if not self._preload:
+            _interpreter.execute(handover)
+        atexit._clear()  # those functions are the supervisor's, and may delete files that the other children use
+        run_child(self._service, handover)
 
     def _close_sockets(self) -> None:
         signal.set_wakeup_fd(-1)
@@ -185,6 +231,7 @@ class Supervisor:
     def _back_off(self, cause: str) -> None:
         if not self._children:
             sys.exit(cause)  # no job runs, and a restart shows the fault in the pool's status
+        self._wanted = 1  # only a waiting job is worth another try
         log_to_stderr(f"{cause}; the next process starts in {self._backoff} s at the earliest")
         self._next_fork = time.monotonic() + self._backoff
         self._backoff = min(2 * self._backoff, _MAX_BACKOFF_SECONDS)
@@ -198,6 +245,7 @@ class Supervisor:
             child.started = True
             child.kill_at = math.inf
             self._backoff = 1
+            self._has_just_started = True
         if LAST_ANSWER in answer.headers:
             child.stopping = True
             child.kill_at = time.monotonic() + _EXIT_GRACE
@@ -228,6 +276,8 @@ class Supervisor:
         elif child.started:
             log_to_stderr(f"an idle process {ending}")
             self._next_fork = time.monotonic() + _CHECK_SECONDS  # its successor may end in the same way
+        elif child.importing:
+            self._back_off(f"a starting process {ending} before it reached run(); {_RUNS_AGAIN}")
         else:
             self._back_off(f"a starting process {ending}; check the startup hook, which runs in every process")
 

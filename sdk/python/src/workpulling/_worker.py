@@ -14,6 +14,7 @@ from . import _codec
 from ._answer import REPLACE_WORKER, Answer, Dump, answer_of, answer_unless_job
 from ._errors import Cancelled
 from ._hooks import Around, caller_of
+from ._interpreter import handover
 from ._job import Job, log, running
 from ._limits import Limits, LimitSender
 from ._logs import prepare_output
@@ -60,22 +61,32 @@ class _Service(abc.ABC):
     def _route(self, job: Job) -> Route:
         """Raises the outcome of a job that it has no handler for."""
 
-    def run(self, port: int | None = None, *, processes: bool = False) -> None:
+    def run(self, port: int | None = None, *, processes: bool = False, preload: bool = False) -> None:
         """Serves jobs on loopback until SIGTERM. The port is that in PORT, or 8080.
 
-        With processes, jobs run in forked processes, so one that hangs or crashes does not harm the others. Each
-        process runs startup, and then one job at a time. Other systems than Linux use threads, with a warning.
+        With processes, a job that hangs or crashes does not harm the others. Each process runs the program again up
+        to this call, then startup, and then one job at a time. Other systems than Linux use threads, with a warning.
         Reaching the container's memory limit can still end all of them.
-        """
-        from ._server import default_port, serve  # clients need not load Uvicorn
 
+        With preload, the processes are forked from this one instead, and share its memory. The worker then refuses
+        to start while a connection is open.
+        """
         if processes and self._batched:
             raise ValueError("the jobs of a batched call share one process; run it without processes=True")
+        if preload and not processes:
+            raise ValueError("preload=True applies only to processes; add processes=True, or leave it out")
         prepare_output()
-        if processes and sys.platform == "linux":
-            from ._supervisor import Supervisor  # it needs Linux, and loads Uvicorn
+        if handover is not None:
+            from ._child import run_child
 
-            return Supervisor(self).serve(port or default_port())
+            run_child(self, handover)
+
+        from ._server import default_port, serve  # clients and children need not load Uvicorn
+
+        if processes and sys.platform == "linux":
+            from ._supervisor import Supervisor  # it needs Linux
+
+            return Supervisor(self, preload).serve(port or default_port())
         if processes:
             log.warning("processes=True needs Linux, so jobs run on threads; to isolate them, use a container")
         serve(self, self._start_plain, port or default_port(), all(self._async_handlers))

@@ -6,6 +6,7 @@ import socket
 import threading
 from collections.abc import Callable
 
+from .._forking import borrowed_socket
 from .._job import log
 from .._process import finish_imports
 
@@ -49,20 +50,9 @@ class ServerThread:
 
     def _close_inherited_sockets(self) -> None:
         """With a child's copies open, the sidecar would not notice that the worker has stopped or died."""
-        timeout = socket.getdefaulttimeout()
-        socket.setdefaulttimeout(None)  # it would make each socket non-blocking, also for the parent
         with open(os.devnull) as null:
             for descriptor in map(int, os.listdir("/dev/fd")):
-                with contextlib.suppress(OSError):  # it is no socket
-                    if _local_address(descriptor) == self._address:
+                with contextlib.suppress(OSError), borrowed_socket(descriptor) as inherited:
+                    if inherited.getsockname() == self._address:
                         # The number stays taken, because an inherited object will close it.
                         os.dup2(null.fileno(), descriptor, inheritable=False)
-        socket.setdefaulttimeout(timeout)
-
-
-def _local_address(descriptor: int) -> object:
-    borrowed = socket.socket(fileno=descriptor)
-    try:
-        return borrowed.getsockname()
-    finally:
-        borrowed.detach()
