@@ -12,6 +12,7 @@ from ports import reserved_port
 from test_supervisor import TIMEOUT, Bed, eventually, runs
 
 from workpulling import _server, batched_worker, worker
+from workpulling._httpx import httpx
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="processes need Linux")
 
@@ -74,6 +75,30 @@ def test_a_preloaded_child_keeps_the_log_of_its_crash():
         answer = program.send("say", text="last words\n", fault="segfault").getresponse()
         log = base64.b64decode(answer.getheader("workpulling-log").split()[1]).decode()
         assert "last words\nFatal Python error" in log
+
+
+def test_a_job_needs_the_workers_token():
+    code = "workpulling.worker(lambda _, job: dict(job.headers)).run(processes=True)"
+    with Program(code, WORKPULLING_WORKER_TOKEN="secret") as program:
+        assert program.send().getresponse().status == 403
+        assert httpx.get(f"http://127.0.0.1:{program.port}", trust_env=False).status_code == 200
+        program.headers["Workpulling-Worker-Token"] = "secret"
+        assert "secret" not in program.result().values()
+
+
+def test_a_task_that_swallows_its_stop_does_not_claim_to_be_uninterrupted():
+    code = """
+def handle(payload: dict):
+    with contextlib.suppress(workpulling.Cancelled):
+        if payload:
+            os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(600)
+workpulling.worker(handle).run(processes=True)
+"""
+    with Program(code) as program:
+        for arguments, header in (({}, "true"), ({"stop": True}, None)):
+            answer = program.send(**arguments).getresponse()
+            assert (answer.status, answer.getheader("workpulling-uninterrupted")) == (204, header)
 
 
 def test_a_task_stops_when_its_sidecar_disconnects():

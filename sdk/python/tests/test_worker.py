@@ -98,6 +98,16 @@ def test_only_the_sidecar_starts_jobs(client, headers, status):
 
 
 @pytest.mark.parametrize(
+    ("token", "status"), [(None, 403), (b"", 403), (b"secre", 403), (b"\xff", 403), (b"secret", 200)]
+)
+def test_a_job_needs_the_workers_token_and_does_not_see_it(monkeypatch, token, status):
+    monkeypatch.setenv("WORKPULLING_WORKER_TOKEN", "secret")
+    headers = JOB if token is None else JOB | {"Workpulling-Worker-Token": token}
+    response = post(worker(lambda _, job: dict(job.headers)), headers=headers)
+    assert (response.status_code, "secret" in response.text) == (status, False)
+
+
+@pytest.mark.parametrize(
     ("annotation", "body", "content_type", "want"),
     [
         (bytes, b"{}", _codec.JSON, b"{}"),

@@ -1,5 +1,6 @@
 """Turns what a handler has returned or raised into the response that gives its job an outcome."""
 
+import hmac
 import inspect
 import os
 import re
@@ -10,12 +11,14 @@ from urllib.parse import quote
 
 from . import _codec
 from ._errors import Delay, Reject, UnknownTask
-from ._job import Job, log
+from ._job import WORKER_TOKEN, Job, log
 
 Dump = Callable[[object], object]
 """Converts a result before it is encoded."""
 
 REPLACE_WORKER = (b"workpulling-replace-worker", b"true")
+UNINTERRUPTED = (b"workpulling-uninterrupted", b"true")
+"""Lets a success confirm its job even after the timeout."""
 OWN_FRAME = f'  File "{os.path.dirname(__file__)}{os.sep}'
 
 _STORED_BYTES = 1024  # of a failure's body
@@ -39,6 +42,9 @@ def answer_unless_job(method: str, headers: dict[str, str], local: bool) -> Answ
         return Answer(403, b"this route takes jobs only from the sidecar in its pod")
     if method != "POST" or "ce-workpullingmessageid" not in headers or "workpulling-job-url" not in headers:
         return Answer(200 if method == "GET" else 400, b"this is a worker; submit jobs to its flow")
+    token = os.environ.get("WORKPULLING_WORKER_TOKEN")
+    if token and not hmac.compare_digest(headers.get(WORKER_TOKEN, "").encode("latin-1"), os.fsencode(token)):
+        return Answer(403, b"this worker takes jobs only from its own sidecar; submit jobs to its flow")
     return None
 
 

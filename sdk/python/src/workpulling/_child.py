@@ -121,6 +121,7 @@ class _Runner:
         job = self._job
         if job is None:
             sys.exit()
+        job._note_interruption()  # the signal also ends the task's subprocesses
         in_plain_task = not self._is_async and running.get() is job
         if not in_plain_task:
             self._loop.call_soon_threadsafe(job._cancel)

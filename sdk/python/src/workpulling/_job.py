@@ -22,6 +22,7 @@ from ._sidecar import ask_sidecar
 log = logging.getLogger("workpulling")
 
 DEFAULT_TYPE = "dev.workpulling.job"
+WORKER_TOKEN = "workpulling-worker-token"
 _REPORT_INTERVAL = 0.5
 _GONE = 410
 # The sidecar waits this long once in an outage, and then answers at once. An older one ignores the parameter.
@@ -32,7 +33,7 @@ class Job:
     """What a handler knows about its job. The methods can be called from any thread."""
 
     def __init__(self, headers: Mapping[str, str]) -> None:
-        self.headers = headers
+        self.headers: Mapping[str, str] = {name: text for name, text in headers.items() if name != WORKER_TOKEN}
         self.id = unquote(headers["ce-workpullingmessageid"])
         self.attempt = int(headers.get("ce-workpullingattempt", 1))
         self.last_attempt = headers.get("x-workpulling-last-attempt") == "true"
@@ -49,6 +50,7 @@ class Job:
         self._log = JobLog(self.id, headers.get("workpulling-job-url", ""), self._max_log_bytes)
         self._cancelled = self._draining = self._watched = self._ended = self._replaces_worker = False
         self._cancel_requested = False  # as opposed to an attempt that has lost its job
+        self._interrupted = False  # the handler has learnt that it is to stop, so a success may be partial
         self._checkpoint_pending = False
         self._drain_ends: float | None = None
         self._on_cancel: Callable[[], object] | None = None
@@ -64,8 +66,10 @@ class Job:
     @property
     def cancelled(self) -> bool:
         """Somebody cancelled the job, or the attempt has timed out or lost its job."""
-        self._watch()
-        return self._cancelled
+        cancelled = self._is_cancelled()
+        if cancelled:
+            self._note_interruption()
+        return cancelled
 
     @property
     def draining(self) -> bool:
@@ -82,7 +86,8 @@ class Job:
 
     def raise_if_cancelled(self) -> None:
         """Raises Cancelled. In a batched call, it does so only when all the call's jobs are cancelled."""
-        if self.cancelled and all(job.cancelled for job in self._call_jobs):
+        if all(job._is_cancelled() for job in (self, *self._call_jobs)):
+            self._note_interruption()
             raise Cancelled("the job was cancelled, or the attempt has ended")
 
     def progress(self, percent: float | None = None, message: str | None = None, *, extend_timeout: float = 0) -> None:
@@ -142,6 +147,15 @@ class Job:
         # The digest keeps names apart whose readable parts are equal.
         readable = "-".join(re.findall(r"[A-Za-z0-9_]+", text))[-100:]
         return f"{readable}-{hashlib.sha256(text.encode()).hexdigest()[:16]}".lstrip("-")
+
+    def _is_cancelled(self) -> bool:
+        self._watch()
+        return self._cancelled
+
+    def _note_interruption(self) -> None:
+        """A batched call that stops for one job may leave any of the others unfinished."""
+        for job in (self, *self._call_jobs):
+            job._interrupted = True
 
     def _load_checkpoint(self) -> None:
         body = self._send("GET", "checkpoint")

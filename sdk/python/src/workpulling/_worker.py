@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, MutableMapping
 from typing import Any, NamedTuple, overload
 
 from . import _codec
-from ._answer import REPLACE_WORKER, Answer, Dump, answer_of, answer_unless_job
+from ._answer import REPLACE_WORKER, UNINTERRUPTED, Answer, Dump, answer_of, answer_unless_job
 from ._errors import Cancelled
 from ._hooks import Around, caller_of
 from ._interpreter import handover
@@ -178,6 +178,8 @@ class _Service(abc.ABC):
             job._log.close()
         if job._log.header:
             answer = answer._replace(headers=(*answer.headers, (b"workpulling-log", job._log.header)))
+        if answer.status < 300 and not job._interrupted:
+            answer = answer._replace(headers=(*answer.headers, UNINTERRUPTED))
         if job._replaces_worker:
             return answer._replace(headers=(*answer.headers, REPLACE_WORKER))
         return answer
@@ -239,15 +241,27 @@ def process_of(handler: Handler, bind: Callable[[Any, Job], Callable[[], object]
 
     async def process_async(payload: object, job: Job) -> object:
         loop, task = asyncio.get_running_loop(), asyncio.ensure_future(invoke(payload, job))
-        job._on_cancel = lambda: loop.call_soon_threadsafe(task.cancel)
+        request = asyncio.current_task()
+
+        def is_shutting_down() -> bool:
+            return request is not None and request.cancelling() > 0
+
+        def interrupt() -> None:
+            if task.cancel():  # it has not ended yet
+                job._note_interruption()
+
+        job._on_cancel = lambda: loop.call_soon_threadsafe(interrupt)
         if job._cancelled:
-            task.cancel()
+            interrupt()
         try:
-            return await task
+            value = await task
         except asyncio.CancelledError as error:
-            if (request := asyncio.current_task()) is not None and request.cancelling():
-                raise  # the server is shutting down
+            if is_shutting_down():
+                raise
             return Cancelled("the job was cancelled, or the attempt has ended") if job._cancelled else error
+        if is_shutting_down():  # the handler has caught the CancelledError
+            job._note_interruption()
+        return value
 
     return process_async if inspect.iscoroutinefunction(handler) else invoke
 

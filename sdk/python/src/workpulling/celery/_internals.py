@@ -51,6 +51,7 @@ class TaskRequest:
     def __init__(self, request: Any, job: Job, on_end: Callable[[Outcome], None]) -> None:
         self.in_pool = False
         self._request = request
+        self._job = job
         self._log = job._log
         self._log_arguments = (job.id, job._log.job_url, job._max_log_bytes)
         self._on_end = on_end
@@ -93,6 +94,7 @@ class TaskRequest:
             return
         elif self._kill_at is None:
             self._kill_at = time.monotonic() + _KILL_SECONDS
+            self._job._note_interruption()  # the task may catch the signal, and return
             request._already_cancelled = True
             pool.terminate_job(request.worker_pid, signal.SIGTERM)
         else:
