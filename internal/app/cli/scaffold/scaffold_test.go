@@ -93,6 +93,18 @@ func TestATaskMaySubmitOnlyToItsOwnFlow(t *testing.T) {
 	}
 }
 
+func TestEveryProjectKeepsItsSecretsOutOfGitAndImages(t *testing.T) {
+	for _, language := range Languages {
+		for _, sdk := range []bool{false, HasSDK(language)} {
+			g, dir := gomega.NewWithT(t), t.TempDir()
+			g.Expect(Project{Name: "shop", Language: language, SDK: sdk}.Write(dir)).Error().NotTo(gomega.HaveOccurred())
+			for _, name := range []string{".gitignore", ".dockerignore"} {
+				g.Expect(os.ReadFile(filepath.Join(dir, name))).To(gomega.ContainSubstring("\n.env\n"), "%s of %s", name, language)
+			}
+		}
+	}
+}
+
 func TestAProjectKeepsItsDockerfile(t *testing.T) {
 	g, dir := gomega.NewWithT(t), t.TempDir()
 	own := filepath.Join(dir, "Dockerfile")
