@@ -39,6 +39,7 @@ NODE = ["node", "--import", "tsx", str(HERE / "sides.ts")]
 PAIRS = [
     ("python", "celery", 2),
     ("python-processes", "celery-prefork", 2),
+    ("python-preload", "celery-prefork", 2),
     ("python-fan-out", "celery-chord", 2),
     ("python-fan-out", "celery-chord-redis", 2),
     ("typescript", "bullmq", 1),
@@ -60,6 +61,7 @@ class System:
         self.processes: list[subprocess.Popen[str]] = []  # the client is the last
         self.rates: list[float] = []
         self.latencies: list[float] = []
+        self.memory = 0.0  # of the worker, in MiB
         self.cpu: collections.defaultdict[str, float] = collections.defaultdict(float)
 
     def start(self, *command: str, client: bool = False) -> None:
@@ -92,16 +94,27 @@ class System:
             raise self.failure("the client has failed or does not answer")
         return float(statistics.median(json.loads(line)))
 
-    def add_cpu(self, sign: int) -> None:
+    def members(self) -> Iterator[tuple[str, int, float]]:
+        """Yields the role, the pid and the CPU time of each process."""
         for process in self.processes:
-            for name, seconds in cpu_seconds(process.pid):
+            for pid, name, seconds in process_tree(process.pid):
                 role = "worker" if name.startswith(("python", "node")) else "server"
-                self.cpu["client" if process is self.processes[-1] else role] += sign * seconds
+                yield "client" if process is self.processes[-1] else role, pid, seconds
+
+    def add_cpu(self, sign: int) -> None:
+        for role, _, seconds in self.members():
+            self.cpu[role] += sign * seconds
+
+    def worker_mebibytes(self) -> float:
+        """Adds up the proportional set sizes, which count a shared page once."""
+        rollups = (Path(f"/proc/{pid}/smaps_rollup").read_text() for role, pid, _ in self.members() if role == "worker")
+        return sum(int(rollup.partition("\nPss:")[2].split()[0]) for rollup in rollups) / 1024
 
     def measure(self, jobs: int, singles: int) -> None:
         self.add_cpu(-1)
         self.rates.append(jobs / self.run(jobs, 1))
         self.add_cpu(+1)
+        self.memory = self.worker_mebibytes()
         self.latencies.append(1000 * self.run(1, singles))
         print(f"{self.name}: {self.rates[-1]:.0f} jobs/s, {self.latencies[-1]:.2f} ms", file=sys.stderr)
 
@@ -113,8 +126,8 @@ def kill(process: subprocess.Popen[str]) -> None:
     process.wait()
 
 
-def cpu_seconds(pid: int) -> Iterator[tuple[str, float]]:
-    """Yields the name and the CPU time of a process and of each descendant."""
+def process_tree(pid: int) -> Iterator[tuple[int, str, float]]:
+    """Yields the pid, the name and the CPU time of a process and of each descendant."""
     usage, children = {}, collections.defaultdict(list)
     for process in map(int, filter(str.isdigit, os.listdir("/proc"))):  # not every kernel lists a process's children
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
@@ -125,7 +138,7 @@ def cpu_seconds(pid: int) -> Iterator[tuple[str, float]]:
     pending = [pid] if pid in usage else []
     while pending:
         process = pending.pop()
-        yield usage[process]
+        yield process, *usage[process]
         pending += children[process]
 
 
@@ -133,7 +146,7 @@ def start_workpulling(system: System, flags: argparse.Namespace) -> None:
     side, concurrency = (
         (PYTHON, flags.python_concurrency) if system.name.startswith("python") else (NODE, flags.node_concurrency)
     )
-    role = "processes" if system.name == "python-processes" else "worker"
+    role = {"python-processes": "processes", "python-preload": "preload"}.get(system.name, "worker")
     program = "fan-out" if system.name == "python-fan-out" else "workpulling"
     start_flow(system, flags, [*side, program, role], concurrency)
     system.start(*side, program, "client", client=True)
@@ -224,12 +237,13 @@ def ratios(ours: list[float], peers: list[float]) -> list[float]:
 
 
 def print_rows(systems: dict[str, System], jobs: int, columns: str) -> None:
-    print(f"\n| System | {columns} | CPU seconds for 10,000 jobs: client, server, worker |")
-    print("|---|---|---|---|")
+    print(f"\n| System | {columns} | CPU seconds for 10,000 jobs: client, server, worker | Worker's MiB |")
+    print("|---|---|---|---|---|")
     for name, system in systems.items():
         cpu = (system.cpu[role] * 10_000 / jobs / len(system.rates) for role in ("client", "server", "worker"))
         figures = ", ".join(f"{seconds:.2f}" for seconds in cpu)
-        print(f"| {name} | {spread(system.rates, 0)} | {spread(system.latencies, 2)} | {figures} |")
+        timings = f"{spread(system.rates, 0)} | {spread(system.latencies, 2)}"
+        print(f"| {name} | {timings} | {figures} | {system.memory:.0f} |")
 
 
 def report_sdks(systems: dict[str, System], jobs: int) -> None:
@@ -240,7 +254,7 @@ def report_sdks(systems: dict[str, System], jobs: int) -> None:
             times = ratios(systems[ours].latencies, systems[peer].latencies)
             fast = f"{spread(rates, 2)}, goal {goal} {'met' if statistics.median(rates) >= goal else 'missed'}"
             soon = f"{spread(times, 2)}, goal 1 {'met' if statistics.median(times) <= 1 else 'missed'}"
-            print(f"| {ours} / {peer} | {fast} | {soon} | |")
+            print(f"| {ours} / {peer} | {fast} | {soon} | | |")
 
 
 def report_brokers(systems: dict[str, System], jobs: int) -> None:
@@ -253,7 +267,7 @@ def report_brokers(systems: dict[str, System], jobs: int) -> None:
         fast = spread(rates, 2)
         if peer.name == "celery-rabbitmq":
             fast += f", goal 1 {'met' if statistics.median(rates) >= 1 else 'missed'}"
-        print(f"| {ours.name} / {peer.name} | {fast} | {spread(ratios(ours.latencies, peer.latencies), 2)} | |")
+        print(f"| {ours.name} / {peer.name} | {fast} | {spread(ratios(ours.latencies, peer.latencies), 2)} | | |")
     verdict = "met" if statistics.median(ours.latencies) < START_GOAL_MS else "missed"
     print(f"\nThe goal for {ours.name}, a start below {START_GOAL_MS} ms, is {verdict}.")
 
@@ -272,6 +286,7 @@ def main() -> None:
         ("--celery-pool", "threads", "the pool of the system celery and of the chords"),
         ("--celery-submitters", 8, "threads that each submit a group"),
         ("--compute-ms", 0, "CPU time of each Python job; 100 gives 10 jobs/s for each core in use"),
+        ("--imports", "", "modules that each Python worker imports, with commas, to stand for an app"),
         ("--bullmq-chunk", 1000, "jobs of one addBulk"),
         ("--workpulling", ROOT / "bin/workpulling", "the program"),
     ]:
@@ -281,6 +296,7 @@ def main() -> None:
         parser.error("--jobs and --broker-jobs must be at least 2, and --rounds and --singles at least 1")
 
     os.environ["BENCH_COMPUTE_MS"] = str(flags.compute_ms)
+    os.environ["BENCH_IMPORTS"] = flags.imports
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are stopped
     with contextlib.ExitStack() as stack:
         systems = {name: System(name, stack) for name in SYSTEMS if name in flags.only}

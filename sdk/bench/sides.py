@@ -1,4 +1,4 @@
-"""sides.py workpulling|fan-out|celery worker|processes|client|chord is one process of bench.py, in its environment.
+"""sides.py workpulling|fan-out|celery worker|processes|preload|client|chord is one process of bench.py.
 
 A job returns its payload, a number. A client reads "JOBS CALLS" from each line of its input. It runs CALLS batches of
 JOBS jobs, one after the other, and prints the seconds that each took. Where Celery's brokers are compared, a single
@@ -57,7 +57,7 @@ def workpulling(role: str) -> None:
     from workpulling import Client, worker
 
     if role != "client":
-        return worker(echo).run(processes=role == "processes")
+        return worker(echo).run(processes=role != "worker", preload=role == "preload")
     client = Client("bench", socket=os.environ["BENCH_ADDRESS"])
     measure(lambda number: client.submit(number).result(), lambda numbers: list(client.map(numbers)))
 
@@ -128,4 +128,7 @@ def celery(role: str) -> None:
 
 
 if __name__ == "__main__":
+    if sys.argv[2] not in ("client", "chord"):
+        for module in filter(None, os.environ["BENCH_IMPORTS"].split(",")):
+            importlib.import_module(module)
     {"workpulling": workpulling, "fan-out": fan_out, "celery": celery}[sys.argv[1]](sys.argv[2])
