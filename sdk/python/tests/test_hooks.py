@@ -50,6 +50,29 @@ def test_the_hook_surrounds_the_handler_on_its_thread(is_async, is_task):
     assert events == [(name, events[0][1]) for name in ("test", "hooked", "after")]
 
 
+@contextlib.contextmanager
+def forgets_to_raise(_):
+    with contextlib.suppress(Exception):
+        yield
+
+
+@contextlib.asynccontextmanager
+async def async_forgets_to_raise(_):
+    with contextlib.suppress(Exception):
+        yield
+
+
+@pytest.mark.parametrize(
+    ("around", "is_async"), [(forgets_to_raise, False), (forgets_to_raise, True), (async_forgets_to_raise, True)]
+)
+@pytest.mark.parametrize(("error", "status"), [(KeyError, 500), (Delay, 503)])
+def test_a_hook_cannot_suppress_the_handlers_exception(around, is_async, error, status):
+    def handler(_):
+        raise error
+
+    assert post(worker(as_async(handler) if is_async else handler, around=around)).status_code == status
+
+
 def test_an_async_hook_needs_an_async_handler():
     @contextlib.asynccontextmanager
     async def around(job):

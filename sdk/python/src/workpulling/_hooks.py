@@ -29,8 +29,33 @@ def _scopes_of_handler(scopes: Scopes, job: Job) -> contextlib.AbstractContextMa
     return enter({} if runner_of_test.get() else scopes, job)
 
 
+class _Hook:
+    """Is the app's context manager, but cannot suppress the handler's exception, which would confirm the job."""
+
+    def __init__(self, manager: Any) -> None:
+        self._manager = manager
+
+    def __enter__(self) -> None:
+        self._manager.__enter__()
+
+    def __exit__(self, *failure: object) -> None:
+        self._manager.__exit__(*failure)
+
+    async def __aenter__(self) -> None:
+        if isinstance(self._manager, contextlib.AbstractContextManager):
+            self.__enter__()
+        else:
+            await self._manager.__aenter__()
+
+    async def __aexit__(self, *failure: object) -> None:
+        if isinstance(self._manager, contextlib.AbstractContextManager):
+            self.__exit__(*failure)
+        else:
+            await self._manager.__aexit__(*failure)
+
+
 def _call_plain(around: Callable[[Job], Any], bound: Callable[[], object], job: Job) -> object:
-    with _scopes_of_handler(PLAIN_HANDLER, job), around(job):
+    with _scopes_of_handler(PLAIN_HANDLER, job), _Hook(around(job)):
         return bound()
 
 
@@ -38,12 +63,7 @@ async def _call_async(around: Callable[[Job], Any], bound: Callable[[], Awaitabl
     async with async_django_connections() if uses_django() else contextlib.nullcontext():
         try:
             with _scopes_of_handler(ASYNC_HANDLER, job):
-                if isinstance(hook := around(job), contextlib.AbstractContextManager):
-                    with hook:
-                        return await bound()
-                else:
-                    async with hook:
-                        return await bound()
-            return None  # the hook has suppressed an exception
+                async with _Hook(around(job)):
+                    return await bound()
         except Exception as error:
             return error  # sync_to_async would raise it again on its thread, which keeps its frames in memory
