@@ -25,7 +25,7 @@ from celery_shop import make_app  # noqa: E402
 from kombu.exceptions import OperationalError  # noqa: E402
 
 from workpulling import Client, Reject  # noqa: E402
-from workpulling.celery import _consumer, _flows, _internals, _versions  # noqa: E402
+from workpulling.celery import _consumer, _flows, _internals, _transport, _versions  # noqa: E402
 from workpulling.testing import capture  # noqa: E402
 
 BINARY = os.environ.get("WP") or Path(__file__).parents[4] / "bin/workpulling"
@@ -275,6 +275,20 @@ def test_errors_name_their_remedy(tmp_path):
             call()
     with pytest.raises(NotImplementedError, match="jobs cancel shop"):
         app.control.purge()
+
+
+def test_without_control_a_tasks_revoke_raises_but_a_chords_body_still_fails(monkeypatch):
+    monkeypatch.setattr(_transport.Transport, "in_worker", True)
+    app = celery.Celery(broker="workpulling://shop", backend="cache+memory://")
+    with pytest.raises(ImproperlyConfigured, match="control_url"):
+        app.control.revoke("id")
+    if hasattr(app.backend, "_handle_group_chord_error"):  # older versions revoke nothing
+        body = celery.group([app.signature("t", task_id="member")], app=app)
+        try:
+            raise ValueError("a member has failed")
+        except ValueError as error:
+            app.backend.chord_error_from_stack(body, error)
+        assert app.AsyncResult("member").state == "FAILURE"
 
 
 def test_a_newer_celery_is_refused_only_if_it_lacks_an_internal(monkeypatch, caplog):

@@ -3,6 +3,7 @@
 
 import functools
 import threading
+import traceback
 from collections.abc import Callable
 from typing import Any
 
@@ -13,7 +14,6 @@ from kombu import serialization
 from kombu.exceptions import OperationalError
 from kombu.transport import virtual
 
-from .._job import log
 from ._broker_url import flow_of, hide_from_inspect, options_of
 from ._consumer import JobConsumer
 from ._control import NO_CONTROL, ControlConnection
@@ -62,10 +62,8 @@ class Channel(virtual.Channel):
                 transport.control.call(publish, optional=True)
             return
         revoked = _revoked_tasks(message, exchange)
-        if revoked is not None and transport.control is None and Transport.in_worker:
-            # Celery itself revokes the body of a chord that has failed, and an error would leave that body pending.
-            log.warning("revoke has no effect: %s", NO_CONTROL)
-            return
+        if revoked is not None and transport.control is None and _is_failing_a_chord():
+            return  # its body is not published, and an error would leave it pending
         transport.call_control(publish)
         for task_id in revoked or ():
             if transport.flows.cancel_waiting(task_id):  # no worker will see it, and none may be running
@@ -132,6 +130,11 @@ class Channel(virtual.Channel):
 
 def _is_for_events(exchange: str) -> bool:
     return bool(exchange == celery.current_app.conf.event_exchange)
+
+
+def _is_failing_a_chord() -> bool:
+    """Reports whether Celery itself revokes the body of a chord, and not the app."""
+    return any(frame.f_code.co_name == "_handle_group_chord_error" for frame, _ in traceback.walk_stack(None))
 
 
 def _revoked_tasks(message: Message, exchange: str) -> list[str] | None:
