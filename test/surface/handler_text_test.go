@@ -150,6 +150,7 @@ func rowsOf(listeners ...listener) (reading, changing []row) {
 }
 
 func TestOnlyOwnersAndReadersOfPayloadsGetAHandlersText(t *testing.T) {
+	testkit.Long(t)
 	w := newTroubledWorld(t)
 	reading, changing := rowsOf(producerStreams, producerIntake)
 	withText := []string{
