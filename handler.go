@@ -18,8 +18,9 @@ import (
 // delays it. Any other error, or a panic, fails the attempt.
 //
 // ctx ends when the attempt times out, a Worker's DrainTimeout passes, or Serve loses its sidecar. The handler
-// then keeps its slot until it returns, but its result is ignored, because another worker may have the job.
-// After a timeout, context.Cause(ctx) matches context.DeadlineExceeded.
+// then keeps its slot until it returns, and another worker may have the job. After a timeout, context.Cause(ctx)
+// matches context.DeadlineExceeded. A late nil still confirms the job if the handler cannot have stopped early:
+// neither it nor anything that it gave ctx has called Done, or seen an error from Err or from a checkpoint.
 //
 // ctx also ends when the job is cancelled, with the cause ErrCancelRequested. Then nil still confirms
 // the job, and any error ends it as cancelled. SetResult, ReportProgress, ExtendTimeout,
@@ -92,6 +93,14 @@ func because(err error, otherwise string) error {
 		return errors.New(otherwise)
 	}
 	return err
+}
+
+// runHandler calls a handler and converts its answer.
+func runHandler(ctx context.Context, handler Handler, d Delivery) endpoint.Result {
+	watched := &watchedContext{Context: ctx}
+	result := resultOf(callHandler(watched, handler, d))
+	result.Uninterrupted = result.Outcome == protocol.Confirmed && watched.uninterrupted()
+	return result
 }
 
 // resultOf converts a handler's error. Reject takes precedence over RetryAfter.
@@ -197,6 +206,9 @@ func QueueCheckpoint(ctx context.Context, data []byte) error {
 
 // checkpointError translates an endpoint's error into those of this package.
 func checkpointError(ctx context.Context, err error) error {
+	if err != nil {
+		noteToldToStop(ctx)
+	}
 	refused, ok := errors.AsType[*endpoint.RefusedError](err)
 	switch {
 	case errors.Is(err, endpoint.ErrAbandoned):

@@ -71,7 +71,7 @@ func (a *appAttempt) run(d Delivery) {
 		a.cancel(ErrFenced)
 		a.stream.update(a.queueOutcome)
 	}()
-	a.result = resultOf(callHandler(ctx, a.stream.handler, d))
+	a.result = runHandler(ctx, a.stream.handler, d)
 	returned = true
 }
 
@@ -106,7 +106,7 @@ func (a *appAttempt) queueOutcome() {
 	output := a.output.Clip(a.result.Outcome, int(a.delivery.GetMaxResultBytes()))
 	s.outcomes = append(s.outcomes, &appv1.Outcome{
 		DeliveryId: id, Result: appResults[a.result.Outcome], Reason: a.result.Reason, RetryAfterMilliseconds: a.result.RetryAfter.Milliseconds(),
-		Output: output.Body, OutputContentType: output.ContentType, OutputSize: output.Size,
+		Output: output.Body, OutputContentType: output.ContentType, OutputSize: output.Size, Uninterrupted: a.result.Uninterrupted,
 	})
 }
 

@@ -75,7 +75,7 @@ type Attempt struct {
 	// Number counts the tries of the job, from 1.
 	Number int
 	// Outcome is confirmed, nacked, rejected or delayed, or abandoned if the handler returned after
-	// HandlerTimeout or DrainTimeout. It is fit for a label.
+	// HandlerTimeout or DrainTimeout and did not confirm its job. It is fit for a label.
 	Outcome string
 	Took    time.Duration
 }
@@ -333,7 +333,9 @@ func (w *Worker) handlerOf(flow string, inProcess bool) endpoint.Handler {
 			d.Job.Payload = bytes.Clone(d.Job.Payload)
 		}
 		result := w.handle(ctx, flow, d)
-		if ctx.Err() != nil && endpoint.AfterCancel(ctx).Err() != nil { // past its timeout or the drain
+		late := ctx.Err() != nil && endpoint.AfterCancel(ctx).Err() != nil // past its timeout or the drain
+		finished := result.Uninterrupted && !endpoint.AttemptOf(ctx).Cancelled()
+		if late && !finished {
 			result.Outcome = protocol.Abandoned
 		}
 		outcome = result.Outcome
@@ -350,5 +352,5 @@ func (w *Worker) handle(ctx context.Context, flow string, d protocol.Delivery) (
 			result = resultOf(err)
 		}
 	}()
-	return resultOf(callHandler(ctx, w.handler, deliveryOf(flow, d)))
+	return runHandler(ctx, w.handler, deliveryOf(flow, d))
 }

@@ -44,6 +44,8 @@ type binding struct {
 
 	adopted   int  // jobs that came by claims, beyond the window if need be
 	resolving bool // the host looks up claims of it
+	// unresolved has the claims of the latest registration that wait for that look-up to end.
+	unresolved ResolveClaims
 
 	// slots holds the jobs of the sequences above the watermark, which is slots.First()-1. A slot is
 	// nil once its settlement was taken over; that is how a binding remembers

@@ -38,11 +38,18 @@ func (r *recovery) claims(now Now, b *binding, claims []protocol.Claim) ([]proto
 			r.addClaim(&unknown, r.resultOf(queue.JobRef(claim.Ref()), claim.Output, claim.Reason))
 		}
 	}
-	if len(unknown.Refs) > 0 && !b.resolving {
-		b.resolving = true
-		r.emit(unknown)
-	}
+	b.unresolved = unknown
+	r.resolveNext(b)
 	return r.describeAdopted(b, resumed), ended
+}
+
+// resolveNext asks the host about a worker's claims of ended jobs, with one request at a time.
+func (r *recovery) resolveNext(b *binding) {
+	if len(b.unresolved.Refs) > 0 && !b.resolving {
+		b.resolving = true
+		r.emit(b.unresolved)
+		b.unresolved = ResolveClaims{}
+	}
 }
 
 func (r *recovery) describeAdopted(b *binding, resumed []*job) []protocol.Adopted {

@@ -56,6 +56,9 @@ type (
 		MaxAttempts int32
 		// ResultOmitted qualifies Confirmed: the handler could not give its result, and Reason says why.
 		ResultOmitted bool
+		// Uninterrupted qualifies Confirmed: the handler was never told to stop, so its success counts
+		// even after its timeout.
+		Uninterrupted bool
 		// Output is the handler's answer, or nil. The Consumer applies its limits.
 		Output *protocol.Output
 	}

@@ -99,6 +99,7 @@
 //     started is a try, so workers report a start within 50 ms.
 //   - A late settlement of a binding that ended is ignored. What it would have said, the worker claims with the ticket of the
 //     delivery: a success completes the job wherever it is by then, and a copy elsewhere is taken back (B-143, B-238).
+//   - A handler that succeeds after its timeout, and was never told to stop, is claimed in the same way.
 //   - After a load, reloaded jobs wait until the known workers are back and have claimed what they hold, or have had one liveness
 //     period to do so. A running job goes on in its worker's new binding, beyond the window if need be.
 //   - Open credit of an endpoint that had to be reminded of it does not count against others: it has nothing to submit.

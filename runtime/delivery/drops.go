@@ -28,7 +28,7 @@ var dropReasons = map[string]string{
 	"foreign-operation":       "a result of an operation of the queue that nobody waits for",
 	"inadmissible":            "a delivery that breaks a limit: it is refused, and counts as a failed attempt of its job",
 	"key-full":                "a submission whose key has as many unfinished jobs as the flow allows",
-	"late-answer":             "an answer of a handler after its attempt was given up",
+	"late-answer":             "an answer after the timeout, other than the success of a handler that was never told to stop",
 	"late-produced":           "a submission that was stored and acknowledged before",
 	"malformed":               "a message that makes no sense",
 	"malformed-frame":         "a frame of a producer that cannot be decoded",

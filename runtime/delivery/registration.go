@@ -190,6 +190,7 @@ func (ws *workerStreams) tellResolved(ev ClaimsResolved) {
 		ended[i] = protocol.ClaimRef(ref)
 	}
 	ws.tellClaimsEnded(p.binding, ended)
+	ws.recovery.resolveNext(p.binding)
 }
 
 // bind makes a binding and starts its liveness checks and heartbeats.

@@ -227,7 +227,7 @@ func (c *Consumer) settleRun(now Now, r *run, ev HandlerDone, endedAt Now) {
 	c.finish(now, r)
 	defer c.running.give(r)
 	if r.abandoned {
-		c.drop("late-answer")
+		c.settleLate(now, r, &ev)
 		return
 	}
 	outcome := ev.Outcome
@@ -262,15 +262,39 @@ func (c *Consumer) settleRun(now Now, r *run, ev HandlerDone, endedAt Now) {
 	if outcome != protocol.Confirmed {
 		c.keepUnsuccessfulRun(r, said)
 	} else {
-		p := r.producer
-		if !p.tracked { // it was forgotten meanwhile, and has this to be remembered for
-			p = c.group.enter(now, c, p.key.queue)
-			defer c.group.evict(now)
-		}
-		c.remember(p, r.messageID, rememberedJob{identity: r.identity, basis: r.basis, reason: ev.Reason, output: said.Output})
-		c.registration.unclaimed = true
-		c.claimSoon(now)
+		c.claimSuccess(now, r, ev.Reason, said.Output)
 	}
+}
+
+// settleLate takes the answer to an abandoned attempt, which has been settled as a failure. Only the
+// success of a handler that was never told to stop counts, because any other may be half-done.
+func (c *Consumer) settleLate(now Now, r *run, ev *HandlerDone) {
+	finished := ev.Outcome == protocol.Confirmed && ev.Uninterrupted && !r.cancelled
+	if !finished {
+		c.drop("late-answer")
+		return
+	}
+	var output *protocol.Output
+	if !ev.ResultOmitted {
+		output = r.clipOutput(protocol.Confirmed, ev.Output)
+	}
+	c.claimSuccess(now, r, ev.Reason, output)
+	if c.connected {
+		// The claim must precede the report of the free slot, which lets the job's retry start elsewhere.
+		c.timers.set(c.registration.timer, now)
+	}
+}
+
+// claimSuccess remembers and claims the success of a run that no delivery waits for.
+func (c *Consumer) claimSuccess(now Now, r *run, reason string, output *protocol.Output) {
+	p := r.producer
+	if !p.tracked { // it was forgotten meanwhile, and has this to be remembered for
+		p = c.group.enter(now, c, p.key.queue)
+		defer c.group.evict(now)
+	}
+	c.remember(p, r.messageID, rememberedJob{identity: r.identity, basis: r.basis, reason: reason, output: output})
+	c.registration.unclaimed = true
+	c.claimSoon(now)
 }
 
 // clipOutput returns what the settlement carries of a handler's answer. In a flow that keeps

@@ -19,8 +19,8 @@ var (
 	ErrHalted = fmt.Errorf("%w: the flow is halted", ErrUnavailable)
 	// ErrSuspended means that the flow takes no new jobs.
 	ErrSuspended = errors.New("endpoint: the flow is suspended")
-	// ErrAbandoned is the cause of a handler's context that ended because the attempt ran past its timeout: its outcome does not count any
-	// more, but its slot is taken until the handler returns. Any other cause means that the worker stops.
+	// ErrAbandoned is the cause of a handler's context that ended because the attempt ran past its timeout: only an uninterrupted success
+	// still counts, but its slot is taken until the handler returns. Any other cause means that the worker stops.
 	// It also matches context.DeadlineExceeded.
 	ErrAbandoned error = abandonedError{}
 	// ErrNotFound means that no job has this id.

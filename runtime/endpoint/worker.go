@@ -50,6 +50,9 @@ type Result struct {
 	MaxAttempts int32
 	// ResultOmitted qualifies Confirmed: the handler could not give its result, and Reason says why.
 	ResultOmitted bool
+	// Uninterrupted qualifies Confirmed: the handler was never told to stop, so its success counts even
+	// after its timeout.
+	Uninterrupted bool
 	// Output is the handler's answer, or nil. The worker applies the limits of protocol.Output.
 	Output *protocol.Output
 }
@@ -425,7 +428,7 @@ func (w *Worker) handled(r *runner) {
 	w.group.Take(w.loop.last, delivery.HandlerDone{
 		Run: start.Run, Outcome: result.Outcome, Reason: result.Reason, RetryAfter: result.RetryAfter, Interrupted: result.Interrupted,
 		Output: result.Output, Drained: w.endedByDrain(result), OutOfMemory: result.OutOfMemory, AskedReplacement: result.AskedReplacement,
-		MaxAttempts: result.MaxAttempts, ResultOmitted: result.ResultOmitted,
+		MaxAttempts: result.MaxAttempts, ResultOmitted: result.ResultOmitted, Uninterrupted: result.Uninterrupted,
 	})
 }
 

@@ -45,7 +45,7 @@ func (g guard) holds(f *flow, ref queue.JobRef) bool {
 	if g.sidecar.gone || f.now >= g.until {
 		return false
 	}
-	if g.run != nil && !g.run.done {
+	if g.run != nil && (!g.run.done || g.run.canceled) {
 		return !g.run.canceled
 	}
 	return g.sidecar.view.finished[flowRef{f, ref}]

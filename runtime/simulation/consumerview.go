@@ -23,6 +23,7 @@ type consumerView struct {
 	succeeded   map[flowJob]bool // whose handler ended in success in this process
 	finished    map[flowRef]bool // jobs of which nobody refused that, and which it must remember
 	latest      []flowRef        // the order in which they were finished
+	unclaimed   *run             // whose success after its timeout the current step has to claim
 	settlements map[settlementKey]protocol.Settlement
 	appReady    bool
 	limits      map[deliveryKey]startLimits
@@ -143,10 +144,16 @@ func (v *consumerView) action(action delivery.ConsumerAction) {
 	switch a := action.(type) {
 	case delivery.StartHandler:
 		v.started(a)
-	case delivery.CancelHandler: // it may have finished in the app's eyes already, and its word is refused all the same
+	case delivery.NotifyCancelled:
+		if r := v.s.runs[a.Run]; r != nil {
+			r.revoked = true
+		}
+	case delivery.CancelHandler: // it may have finished in the app's eyes already
 		if r := v.s.runs[a.Run]; r != nil {
 			r.canceled = true
-			delete(v.finished, r.ref())
+			if r.revoked {
+				delete(v.finished, r.ref())
+			}
 		}
 	case delivery.ToController:
 		if l := v.s.linkOn(a.Conn); l != nil {
@@ -233,7 +240,7 @@ func (v *consumerView) checkTurns(started *link) {
 
 // finish notes a success. A worker remembers the latest of each flow and no more; here they count over all flows, which asks for less.
 func (v *consumerView) finish(r *run) {
-	v.finished[r.ref()] = !r.canceled
+	v.finished[r.ref()] = !r.canceled || !r.revoked
 	v.latest = append(v.latest, r.ref())
 	if len(v.latest) > v.memory {
 		delete(v.finished, v.latest[0])
@@ -266,6 +273,14 @@ func (v *consumerView) ended(r *run, outcome protocol.Outcome) {
 	}
 }
 
+// answering notes a success after the timeout that the machine is about to hear of, if it counts.
+func (v *consumerView) answering(r *run, outcome protocol.Outcome) {
+	counts := outcome == protocol.Confirmed && !r.interrupted && !r.revoked
+	if r.canceled && counts && v.finished[r.ref()] && !r.delivery.Ticket.IsZero() {
+		v.unclaimed = r
+	}
+}
+
 // died ends the running handlers' count; the app may go on, but not for this process.
 func (v *consumerView) died() {
 	for id, r := range v.running {
@@ -285,6 +300,9 @@ func (v *consumerView) said(l *link, message protocol.FromWorker) {
 		}
 		l.nonce = m.Nonce
 		for _, claim := range m.Claims {
+			if r := v.unclaimed; r != nil && r.flow == l.flow && claim.MessageID == r.delivery.Job.MessageID {
+				v.unclaimed = nil
+			}
 			if claim.State == protocol.ClaimConfirmed && !v.succeeded[flowJob{l.flow, claim.MessageID}] {
 				v.w.violate("I-8", "%s claims to have finished %s, which no handler of it did", v.s.name, claim.MessageID)
 			}
@@ -357,6 +375,9 @@ func (v *consumerView) after() {
 		sum.Buffered += part.Buffered
 		sum.Unsettled += part.Unsettled
 		l.waits = calm && part.Buffered > 0 && l.answeredNonce == l.nonce // what it asked before may forbid the start
+		if r := v.unclaimed; r != nil && r.flow == l.flow && part.Registered && l.answeredNonce == l.nonce {
+			v.w.violate("re-run", "%s does not claim %v, which it has finished after its timeout", v.s.name, r.ref().ref)
+		}
 		if part.Registered && v.w.step%64 == 0 {
 			v.checkRepeats(l)
 		}
@@ -364,6 +385,7 @@ func (v *consumerView) after() {
 			v.w.violate("heartbeat", "%s has said nothing to %s for %v, it should in %v", v.s.name, l.flow.title, silent, l.heartbeat)
 		}
 	}
+	v.unclaimed = nil
 	if sum.Running < v.runs {
 		v.w.violate("I-9", "%s says it runs %d handlers, the app runs %d", v.s.name, sum.Running, v.runs)
 	}

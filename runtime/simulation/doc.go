@@ -28,6 +28,8 @@
 // durable and does not run again what it has finished, no flow of a worker starves another, both ends of a binding keep up their
 // heartbeat in any step, and no machine asks for a timer in the past twice.
 //
+// A success after the timeout is claimed at once and ends its job, unless the handler was told to stop: then it confirms nothing.
+//
 // badjobs.go has the invariant that healthy jobs keep moving beside permanently bad ones.
 // controllerview.go passes what a Controller hears and does to the parts that check it:
 // intakeview.go, batchview.go, rosterview.go, dispatchview.go, statsview.go and claims.go.

@@ -39,10 +39,12 @@ type run struct {
 	delivery protocol.Delivery
 	done     bool // it has ended, in whatever way
 	canceled bool
+	revoked  bool // its worker knows that the job is cancelled, so no success after the timeout counts
 	hung     bool // it ends only with its app
 
 	told        bool     // that its job is cancelled
 	abandoned   bool     // it is past its timeout
+	interrupted bool     // it has learnt that, so its success may be half-done work
 	checkpoints []string // that it has saved
 	savedLate   bool     // the last one after it was abandoned
 }
@@ -252,12 +254,18 @@ func (s *sidecar) finishIn(after time.Duration, r *run, done delivery.HandlerDon
 			return
 		}
 		r.done = true
-		s.view.ended(r, done.Outcome)
+		done.Uninterrupted = !r.interrupted
+		if r.interrupted && done.Outcome == protocol.Confirmed {
+			s.view.ended(r, protocol.Nacked) // whatever it says, the work is not done
+		} else {
+			s.view.ended(r, done.Outcome)
+		}
 		if s.w.features != nil && done.Outcome == protocol.Confirmed {
 			done.Output = r.answer()
 		}
 		s.receive(func() {
 			delete(s.runs, r.id)
+			s.view.answering(r, done.Outcome)
 			s.take(done)
 		})
 	})
@@ -269,6 +277,7 @@ func (s *sidecar) cancel(id delivery.RunID) {
 		s.w.count(HandlerOverran)
 		r.canceled, r.abandoned = true, true
 		if !r.hung && s.w.chance(0.5) {
+			r.interrupted = true
 			s.finishIn(s.w.upTo(time.Second), r, delivery.HandlerDone{Outcome: pick(s.w.rng, protocol.Nacked, protocol.Confirmed)})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -46,15 +47,19 @@ type connection struct {
 	// jobURL and token form the job URL of the current request.
 	jobURL string
 	token  token
+	// mayHaveStopped is set before that URL answers 410, and by an answer that may be cut off.
+	mayHaveStopped atomic.Bool
 
 	handler *HTTP        // of the current request
 	log     *history.Log // likewise; may be nil
 
 	received int  // bytes
 	used     bool // it has been idle
-	// success is the last answer that confirmed a job without a result under the limit successLimit.
-	success      []byte
-	successLimit int
+	// success is the last answer that confirmed a job without a result under the limit successLimit,
+	// and successResult is what it means.
+	success       []byte
+	successLimit  int
+	successResult endpoint.Result
 }
 
 // connect opens a connection, which ends with lifetime at the latest.
@@ -170,15 +175,15 @@ func (c *connection) answer(maxResultBytes int) (result endpoint.Result, reusabl
 		return result, false, err
 	}
 	first, _ := c.reader.Peek(c.reader.Buffered()) // neither this nor Discard reads
-	confirmed := endpoint.Result{Outcome: protocol.Confirmed}
 	if maxResultBytes == c.successLimit && bytes.Equal(first, c.success) {
 		_, _ = c.reader.Discard(len(first))
-		return confirmed, true, nil
+		return c.successResult, true, nil
 	}
 	c.success, c.successLimit = append(c.success[:0], first...), maxResultBytes
 	received := c.received
 	result, reusable, err = c.parseAnswer(maxResultBytes)
-	if !reusable || result != confirmed || c.received != received { // first is not a whole success
+	c.successResult = endpoint.Result{Outcome: protocol.Confirmed, Uninterrupted: result.Uninterrupted}
+	if !reusable || result != c.successResult || c.received != received { // first is not a whole success
 		c.success = c.success[:0]
 	}
 	return result, reusable, err
@@ -208,6 +213,9 @@ func (c *connection) parseAnswer(maxResultBytes int) (result endpoint.Result, re
 			return endpoint.Result{
 				Outcome: protocol.Nacked, Reason: "the handler's answer broke off", Interrupted: true, AskedReplacement: asksReplacement(answer),
 			}, false, nil
+		}
+		if endsWithConnection := answer.ContentLength < 0 && len(answer.TransferEncoding) == 0; endsWithConnection {
+			c.mayHaveStopped.Store(true) // it also looks complete if the hang policy has killed the app
 		}
 		reusable = !answer.Close && answer.StatusCode >= http.StatusOK && c.reader.Buffered() == 0
 		return c.handler.interpret(answer, body, size), reusable, nil

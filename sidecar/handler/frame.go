@@ -89,6 +89,7 @@ func resultOf(outcome *appv1.Outcome) (result endpoint.Result, known bool) {
 	switch outcome.GetResult() {
 	case appv1.Result_RESULT_CONFIRMED:
 		result.Outcome, result.Reason = protocol.Confirmed, ""
+		result.Uninterrupted = outcome.GetUninterrupted()
 	case appv1.Result_RESULT_NACK:
 		result.Outcome = protocol.Nacked
 	case appv1.Result_RESULT_REJECT:

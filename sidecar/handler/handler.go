@@ -42,6 +42,9 @@ const (
 	headerLastAttempt = "X-Workpulling-Last-Attempt"
 	// headerWorkerToken proves to the app that a job comes from its own sidecar.
 	headerWorkerToken = "Workpulling-Worker-Token"
+	// headerUninterrupted with the value true says that the work was not told to stop, although the
+	// job URL may have said so: an SDK watches that URL for every job.
+	headerUninterrupted = "Workpulling-Uninterrupted"
 	// headerResultOmitted says why a success has no result.
 	headerResultOmitted = "Workpulling-Result-Omitted"
 
@@ -162,6 +165,9 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 		c.log = endpoint.AttemptOf(ctx).Log()
 		result, reusable, err := c.exchangeOrDisconnect(ctx, h.DisconnectAfter(), &d)
 		h.reports.remove(c)
+		if late := ctx.Err() != nil; late && !c.mayHaveStopped.Load() && !draining(ctx) {
+			result.Uninterrupted = true
+		}
 		if reusable {
 			h.connections.put(c)
 		} else {
@@ -177,6 +183,13 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 		}
 		return endpoint.Result{Outcome: protocol.Nacked, Reason: "the connection to the handler broke", Interrupted: true}
 	}
+}
+
+// draining reports whether the attempt's worker drains. A drain ends with SIGTERM for the app, and does
+// not wait for a hung handler.
+func draining(ctx context.Context) bool {
+	notice, _ := openRequest{ctx: ctx}.notice()
+	return notice.Draining
 }
 
 // forcedGrace lets the notice of a forced cancellation reach the app before the sidecar disconnects.

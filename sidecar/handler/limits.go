@@ -44,7 +44,7 @@ func (s *reportServer) putLimits(w http.ResponseWriter, r *http.Request) {
 	}
 	warning, ok := endpoint.AttemptOf(request.ctx).DeclareLimits(limits)
 	if !ok {
-		answerGone(w)
+		request.answerGone(w)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

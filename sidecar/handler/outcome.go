@@ -71,10 +71,12 @@ func success(answer *http.Response) endpoint.Result {
 	if decoded, err := url.PathUnescape(why); err == nil {
 		why = decoded
 	}
-	if why == "" {
-		return endpoint.Result{Outcome: protocol.Confirmed}
+	result := endpoint.Result{Outcome: protocol.Confirmed, Uninterrupted: strings.EqualFold(field(answer, headerUninterrupted), "true")}
+	if why != "" {
+		result.ResultOmitted = true
+		result.Reason = cmp.Or(printableLine(why), "it gave no reason")
 	}
-	return endpoint.Result{Outcome: protocol.Confirmed, ResultOmitted: true, Reason: cmp.Or(printableLine(why), "it gave no reason")}
+	return result
 }
 
 // succeeded reports whether an answer is a success, as far as it has been read.

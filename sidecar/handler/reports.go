@@ -77,6 +77,7 @@ func (s *reportServer) add(request openRequest) (base string, err error) {
 	var secret [len(token{}) / 2]byte
 	_, _ = s.random.Read(secret[:]) // it never fails
 	hex.Encode(request.conn.token[:], secret[:])
+	request.conn.mayHaveStopped.Store(false)
 	s.requests[request.conn.token] = request
 	return s.base, nil
 }
@@ -126,7 +127,7 @@ func (s *reportServer) find(w http.ResponseWriter, r *http.Request, edit func(*o
 	}
 	s.mu.Unlock()
 	if !ok || request.over() {
-		answerGone(w)
+		request.answerGone(w)
 		return request, false
 	}
 	return request, true
@@ -137,7 +138,11 @@ func (r openRequest) over() bool {
 	return r.ctx.Err() != nil && endpoint.AfterCancel(r.ctx).Err() != nil
 }
 
-func answerGone(w http.ResponseWriter) {
+// answerGone tells the handler to stop. r is the zero value if the request has been answered.
+func (r openRequest) answerGone(w http.ResponseWriter) {
+	if r.conn != nil {
+		r.conn.mayHaveStopped.Store(true)
+	}
 	http.Error(w, "this attempt no longer holds its job; stop working on it", http.StatusGone)
 }
 
@@ -247,7 +252,9 @@ func (s *reportServer) putCheckpoint(w http.ResponseWriter, r *http.Request) {
 	} else {
 		err = control.SaveCheckpoint(r.Context(), data)
 	}
-	if refused, ok := errors.AsType[*endpoint.RefusedError](err); ok {
+	if refused, ok := errors.AsType[*endpoint.RefusedError](err); ok && refused.Code == protocol.RefusedFenced {
+		request.answerGone(w)
+	} else if ok {
 		http.Error(w, refused.Reason, checkpointStatus(refused.Code))
 	} else if err != nil {
 		http.Error(w, "the request ended before the checkpoint was stored", http.StatusServiceUnavailable)
@@ -268,8 +275,6 @@ func answerSaved(w http.ResponseWriter, durable bool) {
 
 func checkpointStatus(code protocol.RefusalCode) int {
 	switch code {
-	case protocol.RefusedFenced:
-		return http.StatusGone
 	case protocol.RefusedInvalid:
 		return http.StatusRequestEntityTooLarge
 	case protocol.RefusedUnsupported:

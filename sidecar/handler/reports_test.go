@@ -283,3 +283,43 @@ func TestCancelledNodeHandlerKeepsItsSlotUntilItAnswers(t *testing.T) {
 		t.Errorf("for the next job the app printed %q", lines.Text())
 	}
 }
+
+func TestALateSuccessCountsUnlessTheHandlerWasToldToStop(t *testing.T) {
+	for name, c := range map[string]struct {
+		route, uninterrupted string
+		noLength, counts     bool
+	}{
+		"never told":             {counts: true},
+		"told by the long poll":  {route: "/cancellation"},
+		"told by another route":  {route: "/checkpoint"},
+		"may have been cut off":  {noLength: true},
+		"its SDK alone was told": {route: "/cancellation", uninterrupted: "true", counts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, requests := httpFlow(t, 300*time.Millisecond, 0, func(c *machine.ControllerConfig) {
+				c.BackoffInitial, c.BackoffMax = time.Hour, time.Hour
+			})
+			ref := f.submit("a", nil)
+			first := <-requests
+			testkit.Eventually(t, "the attempt has failed", func() bool { return f.inspect(ref).Attempts == 1 })
+			if c.route != "" {
+				call(t, http.MethodGet, first.url(c.route), "", http.StatusGone)
+			}
+			first.answer <- func(w http.ResponseWriter) {
+				w.Header().Set("Workpulling-Uninterrupted", c.uninterrupted)
+				if c.noLength {
+					w.Header().Set("Transfer-Encoding", "identity")
+				}
+				respond(http.StatusOK, "late")(w)
+			}
+			testkit.Eventually(t, "the slot is free", func() bool { return f.worker.Status().Running == 0 })
+			if dropped := f.worker.Status().Dropped["late-answer"] == 1; dropped == c.counts {
+				t.Fatalf("the late answer is dropped: %v", dropped)
+			}
+			if c.counts {
+				f.wantResult(ref, protocol.Output{ContentType: "text/x-answer", Body: []byte("late"), Size: 4})
+			}
+		})
+	}
+}

@@ -29,7 +29,11 @@ export interface Job {
   readonly headers: Readonly<Partial<Record<string, string>>>;
   /** The value that was saved last, in this or an earlier attempt. */
   readonly checkpoint: unknown;
-  /** Somebody cancelled the job, or the attempt has timed out or lost its job. */
+  /**
+   * Somebody cancelled the job, or the attempt has timed out or lost its job.
+   *
+   * A success after the timeout counts only if the handler has not seen this become true, and has not taken signal.
+   */
   readonly cancelled: boolean;
   /** Aborts with Cancelled when cancelled becomes true. */
   readonly signal: AbortSignal;
@@ -88,7 +92,6 @@ export class Attempt implements Job {
   readonly log?: JobLog;
   lastAttempt: boolean;
   checkpoint: unknown;
-  cancelled = false;
   draining = false;
   replacesWorker = false;
   onCancel?: () => void;
@@ -96,6 +99,8 @@ export class Attempt implements Job {
   callJobs: Attempt[] = [];
 
   protected reportIntervalMs = 500;
+  #cancelled = false;
+  #cancelledSeen = false;
   #drainEnds?: number;
   #stop?: AbortController; // made on first use, because it costs more than an empty job
   #poll?: AbortController;
@@ -127,10 +132,28 @@ export class Attempt implements Job {
     return unescape(this.headers["ce-type"] ?? DEFAULT_TYPE);
   }
 
+  get cancelled(): boolean {
+    this.#cancelledSeen = this.#cancelled;
+    return this.#cancelled;
+  }
+
+  set cancelled(value: boolean) {
+    this.#cancelled = value;
+  }
+
   get signal(): AbortSignal {
     this.#stop ??= new AbortController();
-    if (this.cancelled) this.#abortSignal();
+    if (this.#cancelled) this.#abortSignal();
     return this.#stop.signal;
+  }
+
+  /** The handler cannot have stopped early. A batched call may stop all its work when one of its jobs is cancelled. */
+  get uninterrupted(): boolean {
+    return !this.#told && !this.callJobs.some((job) => job.#told);
+  }
+
+  get #told(): boolean {
+    return this.#cancelledSeen || this.#stop?.signal.aborted === true;
   }
 
   get drainDeadline(): number | undefined {
@@ -205,7 +228,7 @@ export class Attempt implements Job {
   }
 
   #throwIfCancelled(): void {
-    if (this.cancelled && this.callJobs.every((job) => job.cancelled)) this.signal.throwIfAborted();
+    if (this.#cancelled && this.callJobs.every((job) => job.#cancelled)) this.signal.throwIfAborted();
   }
 
   #report(): Promise<void> {
@@ -222,7 +245,7 @@ export class Attempt implements Job {
 
   async #watch(): Promise<void> {
     this.#poll = new AbortController();
-    while (!this.cancelled && this.#update(await this.send("GET", "cancellation", undefined, this.#poll.signal)));
+    while (!this.#cancelled && this.#update(await this.send("GET", "cancellation", undefined, this.#poll.signal)));
     this.notifyCancelled(); // without its sidecar, nobody receives the attempt's outcome
   }
 
@@ -237,8 +260,8 @@ export class Attempt implements Job {
   }
 
   notifyCancelled(): void {
-    if (this.cancelled || this.#ended) return;
-    this.cancelled = true;
+    if (this.#cancelled || this.#ended) return;
+    this.#cancelled = true;
     this.#abortSignal();
     this.onCancel?.();
   }

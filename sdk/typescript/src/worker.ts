@@ -63,6 +63,8 @@ const SHUTDOWN_MS = 3000;
 const CLEANUP_MS = 2000;
 const SIDECAR_ADDRESSES = ["127.0.0.1", "::1", "::ffff:127.0.0.1"];
 const TOKEN_HEADER = "workpulling-worker-token";
+// It lets a success count after the timeout. The sidecar cannot tell, because the SDK watches every job's URL.
+const UNINTERRUPTED = { "workpulling-uninterrupted": "true" };
 const SERVER_OPTIONS = {
   // After a handler has blocked the event loop, these timeouts would close connections whose jobs are still unread.
   keepAliveTimeout: 0,
@@ -172,6 +174,7 @@ export class HttpWorker implements Worker {
     if (job.saving) await job.saving;
     job.end();
     const answer = isError(outcome) ? failureOf(outcome, job, route) : successOf(outcome, job, route);
+    if (answer.status < 300 && job.uninterrupted) answer.headers = { ...answer.headers, ...UNINTERRUPTED };
     if (job.replacesWorker) answer.headers = { ...answer.headers, "workpulling-replace-worker": "true" };
     const log = job.log?.close();
     if (log) answer.headers = { ...answer.headers, "workpulling-log": log };

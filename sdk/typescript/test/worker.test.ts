@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import http, { createServer } from "node:http";
 import { Readable } from "node:stream";
 import { test } from "node:test";
@@ -63,6 +64,39 @@ test("a worker with a token takes jobs only with it, and no handler sees it", as
       assert.doesNotMatch(await response.text(), /secret/);
       assert.equal((await fetch(url)).status, 200, "a probe needs no token");
     }
+  }
+});
+
+test("a success is uninterrupted unless the handler can have learnt of the attempt's end", async (t) => {
+  const sidecar = createServer((_, response) => response.writeHead(410).end());
+  const headers = { "workpulling-job-url": `http://${await listen(t, sidecar)}` };
+  const ended = (job: Job) => new Promise<void>((onCancel) => Object.assign(job, { onCancel }));
+  const cases: [(job: Job) => unknown, string | null][] = [
+    [ended, "true"],
+    [(job) => job.cancelled || ended(job), "true"],
+    [(job) => job.signal.aborted, "true"], // it returns in time
+    [(job) => job.signal.aborted || ended(job), null],
+    [(job) => ended(job).then(() => job.cancelled), null],
+    [(job) => ended(job).then(() => job.signal.aborted), null],
+    [(job) => job.progress(1).catch(() => undefined), null],
+    [(job) => job.saveCheckpoint(1).catch(() => undefined), null],
+  ];
+  for (const [handle, want] of cases) {
+    const post = await serve(
+      t,
+      worker((_, job) => handle(job)),
+    );
+    const response = await post(headers);
+    assert.deepEqual([response.ok, response.headers.get("workpulling-uninterrupted")], [true, want], String(handle));
+  }
+
+  const stopWithFirst = async (_: unknown[], jobs: Job[]) => {
+    await once(jobs[0]?.signal ?? assert.fail(), "abort");
+    return ["half", "half"];
+  };
+  const post = await serve(t, batchedWorker(stopWithFirst, { maxSize: 2, maxWait: 60 }));
+  for (const response of await Promise.all([post(headers), post(headers)])) {
+    assert.equal(response.headers.get("workpulling-uninterrupted"), null);
   }
 });
 

@@ -886,6 +886,9 @@ type Outcome struct {
 	// replace_worker asks for a new worker, and this one starts no further job. Any result but a
 	// confirmation or a rejection then counts as a failed attempt.
 	ReplaceWorker bool `protobuf:"varint,30,opt,name=replace_worker,json=replaceWorker,proto3" json:"replace_worker,omitempty"`
+	// uninterrupted says that the work never learnt of a cancellation, and so is complete. A confirmation then counts
+	// even after the timeout.
+	Uninterrupted bool `protobuf:"varint,31,opt,name=uninterrupted,proto3" json:"uninterrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -979,6 +982,13 @@ func (x *Outcome) GetOutOfMemory() bool {
 func (x *Outcome) GetReplaceWorker() bool {
 	if x != nil {
 		return x.ReplaceWorker
+	}
+	return false
+}
+
+func (x *Outcome) GetUninterrupted() bool {
+	if x != nil {
+		return x.Uninterrupted
 	}
 	return false
 }
@@ -1415,7 +1425,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\fCancellation\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
-	"\x06reason\x18\x02 \x01(\x0e2 .workpulling.app.v1.CancelReasonR\x06reason\"\xe4\x02\n" +
+	"\x06reason\x18\x02 \x01(\x0e2 .workpulling.app.v1.CancelReasonR\x06reason\"\x8a\x03\n" +
 	"\aOutcome\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x122\n" +
@@ -1427,7 +1437,8 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\voutput_size\x18\a \x01(\x03R\n" +
 	"outputSize\x12\"\n" +
 	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\x12%\n" +
-	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\"\xfe\x02\n" +
+	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\x12$\n" +
+	"\runinterrupted\x18\x1f \x01(\bR\runinterrupted\"\xfe\x02\n" +
 	"\x06Report\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
