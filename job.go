@@ -43,7 +43,7 @@ type JobOptions struct {
 	// Set at most one of them, at most 3650 days ahead.
 	NotBefore time.Time
 	Delay     time.Duration
-	// Expires is when a job that has not started becomes a dead letter. ExpiresIn sets it relative to
+	// Expires is when a job that waits, also for a retry, becomes a dead letter. ExpiresIn sets it relative to
 	// the job's arrival. Set at most one of them.
 	Expires   time.Time
 	ExpiresIn time.Duration

@@ -105,7 +105,7 @@ func (o ProducerOptions) config() delivery.ControllerConfig {
 		config.MaxAttempts = min(max(o.MaxAttempts, 0), maxAttempts)
 	}
 	config.KeyConcurrency, config.StrictKeys, config.SkipDeadLetters = o.Keys.MaxConcurrency, o.Keys.StrictOrder, o.Keys.SkipDeadLetters
-	config.KeyMaxJobs, config.ExpireRetries, config.NeverPause = o.Keys.MaxJobs, o.ExpireRetries, o.NeverPause
+	config.KeyMaxJobs, config.ExpireRetries, config.NeverPause = o.Keys.MaxJobs, !o.RetryExpired, o.NeverPause
 	config.MaxConcurrency, config.StartsPerSecond = o.Limits.MaxConcurrency, o.Limits.StartsPerSecond
 	config.MaxResultBytes = settings.ResultLimit(int64(o.Results.MaxResultBytes), o.Results.bounds())
 	config.History = history.Settings(o.History)

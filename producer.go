@@ -69,9 +69,9 @@ type ProducerOptions struct {
 	DeduplicationWindow time.Duration
 	// MaxAttempts is how many attempts a job has before it is a dead letter (20; below zero without end).
 	MaxAttempts int
-	// ExpireRetries makes a job a dead letter at its JobOptions.Expires even if it has run before.
-	// Otherwise the expiry limits only the first start.
-	ExpireRetries bool
+	// RetryExpired lets a job that has run before start again after its JobOptions.Expires.
+	// Otherwise it becomes a dead letter.
+	RetryExpired bool
 	// NeverPause lets failures alone pause no workers and limit no key, so that each uses an attempt.
 	// Otherwise delivery slows to trial jobs while every job fails.
 	NeverPause bool

@@ -632,7 +632,7 @@ type RedeliverySpec struct {
 
 	// afterExpiry decides whether a job that has run before may start again after its
 	// Workpulling-Expires. Retry lets it, so the expiry limits only the first start.
-	// DeadLetter makes it a dead letter at that time. Absent means Retry.
+	// DeadLetter makes it a dead letter at that time. Absent means DeadLetter.
 	//
 	// +optional
 	AfterExpiry ExpiryPolicy `json:"afterExpiry,omitempty"`

@@ -211,3 +211,14 @@ func TestOnlyTheRuntimeOfANewPodGetsTheSigningSecret(t *testing.T) {
 		t.Errorf("Secret, key, file and the URL that an older runtime sees (-want +got):\n%s", diff)
 	}
 }
+
+// Producers of earlier releases read the document too, so its key keeps its meaning.
+func TestRetriesExpireUnlessTheFlowSaysRetry(t *testing.T) {
+	for policy, want := range map[v1alpha1.ExpiryPolicy]bool{"": true, v1alpha1.ExpiryDeadLetter: true, v1alpha1.ExpiryRetry: false} {
+		flow := &v1alpha1.WorkPullingFlow{}
+		flow.Spec.Redelivery.AfterExpiry = policy
+		if got := ProducerDocument(flow, runtimeconfig.IntakeOpen).ExpireRetries; got != want {
+			t.Errorf("with afterExpiry %q, expireRetries is %v", policy, got)
+		}
+	}
+}

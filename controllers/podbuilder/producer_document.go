@@ -32,7 +32,7 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		PayloadMaxBytes:  spec.Payload.MaxBytes,
 		DeduplicationSec: int64(spec.DeduplicationWindowSeconds),
 		MaxAttempts:      int(ptr.Deref(spec.Redelivery.MaxAttempts, 0)),
-		ExpireRetries:    spec.Redelivery.AfterExpiry == v1alpha1.ExpiryDeadLetter,
+		ExpireRetries:    spec.Redelivery.AfterExpiry != v1alpha1.ExpiryRetry,
 		NeverPause:       spec.Redelivery.PausePolicy == v1alpha1.PauseNever,
 		BackoffInitialMS: int64(spec.Redelivery.Backoff.InitialMilliseconds), BackoffMaxMS: int64(spec.Redelivery.Backoff.MaxMilliseconds),
 		HeartbeatSec: int64(spec.Liveness.HeartbeatSeconds), DeadlineSec: int64(spec.Liveness.DeadlineSeconds),

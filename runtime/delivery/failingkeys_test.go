@@ -356,6 +356,11 @@ func TestExpiryOfAJobThatHasStarted(t *testing.T) {
 			w.boot(func(c *ControllerConfig) { c.ExpireRetries = true })
 			a.connect()
 		}, "the job expired before its retry"},
+		"lost its worker after the expiry": {true, func(w *world, a *testWorker) {
+			w.advance(2 * time.Second)
+			a.kill()
+			w.worker("b", nil)
+		}, "the job expired before its retry; last failure: the worker was lost while it ran the job"},
 		"delayed": {false, func(_ *world, a *testWorker) { a.finish("1", protocol.Delayed) }, "the job expired while it waited, and may have started before"},
 	} {
 		t.Run(name, func(t *testing.T) {

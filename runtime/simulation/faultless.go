@@ -107,11 +107,13 @@ func (s *scheduleWatch) slowed(key string) bool {
 	return byChance || s.w.keyFails(key)
 }
 
+func (s *scheduleWatch) keepsExpiry(f *life) bool { return f.starts == 0 || s.w.features.expireRetries }
+
 // expiring reports whether a job of the key has expired and is not a dead letter yet. It holds a place
 // of the key until then.
 func (s *scheduleWatch) expiring(key string, wall time.Time) bool {
 	return slices.ContainsFunc(s.w.ledger.byKey[key], func(f *life) bool {
-		return !f.settled && f.running == 0 && !f.schedule.Expires.IsZero() && wall.After(f.schedule.Expires) && f.starts == 0
+		return !f.settled && f.running == 0 && !f.schedule.Expires.IsZero() && wall.After(f.schedule.Expires) && s.keepsExpiry(f)
 	})
 }
 
@@ -241,7 +243,7 @@ func (s *scheduleWatch) started(f *life) {
 	switch {
 	case wall.Before(o.NotBefore) && !f.hurried:
 		w.violate("early", "%v starts %v before its time", f.ref, o.NotBefore.Sub(wall))
-	case f.starts == 0 && !o.Expires.IsZero() && wall.Sub(o.Expires) > transit:
+	case s.keepsExpiry(f) && !o.Expires.IsZero() && wall.Sub(o.Expires) > transit:
 		w.violate("expiry", "%v starts %v after it has expired", f.ref, wall.Sub(o.Expires))
 	case f.cancelStored && w.now-f.cancelStoredAt > 2*transit:
 		w.violate("cancel", "%v starts %v after its cancellation", f.ref, w.now-f.cancelStoredAt)

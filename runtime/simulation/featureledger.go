@@ -145,5 +145,6 @@ func (l *ledger) checkpointAcknowledged(r *run) {
 
 // mayExpire reports whether a producer may end the job as expired.
 func (f *life) mayExpire(p *producer, attempts int) bool {
-	return attempts == 0 && !f.schedule.Expires.IsZero() && !p.latestWall().Before(f.schedule.Expires)
+	keepsExpiry := attempts == 0 || p.config.ExpireRetries
+	return keepsExpiry && !f.schedule.Expires.IsZero() && !p.latestWall().Before(f.schedule.Expires)
 }

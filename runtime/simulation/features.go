@@ -58,11 +58,13 @@ var wallEpoch = time.Unix(1_700_000_000, 0)
 type features struct {
 	keys                     int
 	keyed, delayed, expiring float64
-	high, low                float64
-	plainUntil               time.Duration // earlier jobs have no options, so workers prefetch them
-	results, callbacks       bool
-	checkpoints              float64 // share of the runs
-	requestEvery             time.Duration
+	// expireRetries never changes in a world, because a change applies only to later failures.
+	expireRetries      bool
+	high, low          float64
+	plainUntil         time.Duration // earlier jobs have no options, so workers prefetch them
+	results, callbacks bool
+	checkpoints        float64 // share of the runs
+	requestEvery       time.Duration
 	// failingKey, unless empty, is a key whose every job fails until the storm ends.
 	failingKey string
 }
@@ -75,7 +77,7 @@ func drawFeatures(rng *rand.Rand, p Profile) *features {
 		keys: pick(rng, 1, 2, 4), keyed: pick(rng, 0, 0.5, 0.9, 1), delayed: pick(rng, 0, 0.1, 0.5),
 		expiring: pick(rng, 0, 0, 0.1, 0.4), high: pick(rng, 0, 0.1, 0.7), low: pick(rng, 0, 0.2),
 		plainUntil: pick(rng, 0, 0, p.Storm/8), results: rng.IntN(3) > 0, callbacks: rng.IntN(3) > 0,
-		checkpoints: pick(rng, 0, 0.3, 0.9), requestEvery: p.Storm / pick[time.Duration](rng, 3, 15, 60),
+		checkpoints: pick(rng, 0, 0.3, 0.9), requestEvery: p.Storm / pick[time.Duration](rng, 3, 15, 60), expireRetries: rng.IntN(3) > 0,
 	}
 }
 
@@ -89,6 +91,7 @@ func (w *world) drawTunables() tunables {
 	c.KeyConcurrency, c.MaxConcurrency = pick(w.rng, 0, 1, 2), pick(w.rng, 0, 0, 0, 1, 3)
 	c.StrictKeys, c.SkipDeadLetters = w.chance(0.5), w.chance(0.5)
 	c.StartsPerSecond = pick(w.rng, 0, 0, 0, 0, 5, 40.0)
+	c.ExpireRetries = w.features.expireRetries
 	c.WakeAhead = pick(w.rng, time.Second, time.Minute)
 	if c.Callbacks = w.features.callbacks; w.features.results {
 		c.MaxResultBytes = maxResult

@@ -157,7 +157,7 @@ func (v *featureView) checkTime(f *life, d protocol.Delivery) {
 		v.w.violate("early", "%s dispatches %v before its time", v.p.name, f.ref)
 	}
 	switch left := f.schedule.Expires.Sub(v.p.wall()); {
-	case f.schedule.Expires.IsZero() || d.Attempt > 1:
+	case f.schedule.Expires.IsZero() || d.Attempt > 1 && !v.p.config.ExpireRetries:
 		if d.StartWithin != 0 && !v.p.limitsStarts(d.StartWithin) {
 			v.w.violate("expiry", "%s limits the start of %v, which does not expire", v.p.name, f.ref)
 		}

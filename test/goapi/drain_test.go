@@ -22,7 +22,7 @@ func TestADrainMovesAJobWithItsCheckpoint(t *testing.T) {
 		"fails during the drain": {time.Second, errors.New("bad input"), 2},
 	} {
 		inBubble(t, name, func(t *testing.T) {
-			options := workpulling.ProducerOptions{Queue: workpulling.Local(t.TempDir())}
+			options := workpulling.ProducerOptions{Queue: workpulling.Local(t.TempDir()), RetryExpired: true}
 			p, stopProducer := runProducer(t, options)
 			w, stop := newWorker(t, func(ctx context.Context, d workpulling.Delivery) error {
 				begun, _ := workpulling.Draining(ctx)
@@ -49,6 +49,36 @@ func TestADrainMovesAJobWithItsCheckpoint(t *testing.T) {
 				return nil
 			}, workpulling.WorkerOptions{Flows: flowsOf(p)})
 			awaitConfirmed(t, p, receipt)
+		})
+	}
+}
+
+func TestAJobThatLeavesItsWorkerAfterItsExpiryWaitsForARedrive(t *testing.T) {
+	for name, result := range map[string]error{"fails": errors.New("bad input"), "is handed back": workpulling.RetryAfter(0, nil)} {
+		inBubble(t, name, func(t *testing.T) {
+			p, _ := runProducer(t, workpulling.ProducerOptions{})
+			w, stop := newWorker(t, func(ctx context.Context, _ workpulling.Delivery) error {
+				begun, _ := workpulling.Draining(ctx)
+				<-begun
+				wantError(t, workpulling.SaveCheckpoint(ctx, []byte("half")), nil)
+				return result
+			}, workpulling.WorkerOptions{Flows: flowsOf(p)})
+			expiring := job("a")
+			expiring.Options.ExpiresIn = time.Minute
+			receipt := submitOne(t, p, expiring)
+			waitFor(t, "the job runs", func() bool { return w.Stats().Running == 1 })
+			<-time.After(2 * time.Minute)
+			wantError(t, stop(), nil)
+
+			checkpoints := make(chan string, 1)
+			newWorker(t, func(_ context.Context, d workpulling.Delivery) error {
+				checkpoints <- string(d.Checkpoint)
+				return nil
+			}, workpulling.WorkerOptions{Flows: flowsOf(p)})
+			equal(t, "a dead letter", errors.As(p.WaitConfirmed(t.Context(), receipt), new(*workpulling.DeadLetterError)), true)
+			equal(t, "starts after the expiry", len(checkpoints), 0)
+			wantError(t, p.Redrive(t.Context(), "a", "test"), nil)
+			equal(t, "checkpoint", <-checkpoints, "half")
 		})
 	}
 }

@@ -4026,7 +4026,7 @@ spec:
                     description: afterExpiry decides whether a job that has run before
                       may start again after its Workpulling-Expires. Retry lets it,
                       so the expiry limits only the first start. DeadLetter makes
-                      it a dead letter at that time. Absent means Retry.
+                      it a dead letter at that time. Absent means DeadLetter.
                     enum:
                     - Retry
                     - DeadLetter
