@@ -2,7 +2,7 @@
 
 import { decodeResult, JSON_TYPE } from "./codec.js";
 import { askSidecar, type Response } from "./connection.js";
-import { asError, Cancelled } from "./errors.js";
+import { asError, Cancelled, Delay } from "./errors.js";
 import type { Attempt } from "./job.js";
 
 export interface LimitOptions {
@@ -61,7 +61,7 @@ export class LimitSender {
   #unsupported = false;
   readonly #warned = new Set<string>();
 
-  /** Resolves once the sidecar has answered, or rejects with Cancelled if the attempt is over. */
+  /** Resolves once the sidecar has the limits. It rejects with Cancelled if the attempt is over, and else with Delay. */
   async declare(limits: Limits, job: Attempt): Promise<void> {
     job.lastAttempt ||= job.attempt >= (limits.attempts ?? Infinity);
     const url = job.headers["workpulling-job-url"]; // runJob has none
@@ -86,10 +86,10 @@ export class LimitSender {
         job.cancelled = true;
         throw new Cancelled("the attempt ended before its task started");
       default:
-        console.warn(
-          "workpulling: job %j runs without its task's limits, because PUT /limits failed: %s",
-          job.id,
-          body.toString().trim(),
+        // Without its limits, a task that allows one attempt could be retried after a timeout or a crash.
+        throw new Delay(
+          1,
+          `the task's limits were not declared, because PUT /limits failed: ${body.toString().trim()}`,
         );
     }
   }

@@ -55,8 +55,8 @@ const answers: [status: number, body: string, limits: TaskOptions, requests: num
   [404, "", { timeout: 3 }, 1, 3, /^.*too old.*$/],
   [404, "", { attempts: 3 }, 1, 3, /^$/],
   [410, "", { timeout: 3 }, 3, 0, /^$/],
-  [400, "wrong", { timeout: 3 }, 3, 3, /failed: wrong/],
-  [0, "", { timeout: 3 }, 3, 3, /without its task's limits/],
+  [400, "wrong", { timeout: 3 }, 3, 0, /^$/],
+  [0, "", { timeout: 3 }, 3, 0, /^$/],
 ];
 for (const [status, body, limits, requests, runs, log] of answers) {
   test(`the sidecar answers ${status} to ${JSON.stringify(limits)}`, async (t) => {
@@ -65,7 +65,8 @@ for (const [status, body, limits, requests, runs, log] of answers) {
     let ran = 0;
     for (const name of "ab") app.task(name, () => ++ran, limits);
     const { declared, deliver } = await start(t, app, status, body);
-    for (const name of "aab") assert.equal((await deliver(name)).status, runs ? 200 : 500);
+    const refusal = status === 410 ? 500 : 503;
+    for (const name of "aab") assert.equal((await deliver(name)).status, runs ? 200 : refusal);
     assert.deepEqual([declared.length, ran], [requests, runs]);
     assert.match(logged().join("\n"), log);
   });
