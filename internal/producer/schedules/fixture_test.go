@@ -3,6 +3,7 @@ package schedules
 import (
 	"context"
 	"crypto/rand"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -111,7 +112,8 @@ func (f *flow) stored(want string) {
 	f.queue.mu.Lock()
 	defer f.queue.mu.Unlock()
 	short := strings.NewReplacer(occurrences.ID("sweep", ""), "", "2000-01-01T00:", "", "Z", "")
-	if diff := cmp.Diff(want, short.Replace(strings.Join(f.queue.stored, " "))); diff != "" {
+	got := regexp.MustCompile(`-[0-9a-f]{16}`).ReplaceAllString(short.Replace(strings.Join(f.queue.stored, " ")), "-edited")
+	if diff := cmp.Diff(want, got); diff != "" {
 		f.Errorf("stored jobs (-want +got):\n%s", diff)
 	}
 }

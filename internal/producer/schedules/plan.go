@@ -20,6 +20,8 @@ type record struct {
 	Pending string  `json:"pending,omitempty"`
 	Manual  string  `json:"manual,omitempty"`
 	Last    lastJob `json:"last,omitzero"`
+	// Rerun is set once an edit has cancelled a job, until the new version has a job in its place.
+	Rerun bool `json:"rerun,omitempty"`
 }
 
 type lastJob struct {
@@ -69,6 +71,7 @@ func (s *state) plan(now time.Time, found occurrences.Job) (action, record) {
 		r.Covered = latest(r.Covered, s.waitedAt)
 	case r.Pending != "" && edited:
 		r.Pending = ""
+		r.Rerun = true
 	case r.Pending != "" && s.flow.Open && s.flow.Unfinished.MessageID == "":
 		return store, r
 	case r.Pending != "":
@@ -76,6 +79,9 @@ func (s *state) plan(now time.Time, found occurrences.Job) (action, record) {
 	case found.Status != r.Last.Status:
 		r.Last.Status = found.Status
 		r.Last.Outdated = false
+		if unfinished && obsolete && found.Status == queue.StatusCancelled {
+			r.Rerun = true
+		}
 		if unfinished && !obsolete {
 			r.Covered = latest(r.Covered, s.waitedAt, found.StartedAt.UTC())
 		}
@@ -93,7 +99,13 @@ func (s *state) plan(now time.Time, found occurrences.Job) (action, record) {
 			r.Covered = now
 		}
 		r.Last.Outdated = unfinished
-	case due.IsZero() || now.Before(due) || !s.flow.Open || s.blocker() != "":
+	case !s.flow.Open || s.blocker() != "":
+		return wait, r
+	case r.Rerun && s.rule.invalid == nil: // the version keeps its id apart from the cancelled job's
+		r.Pending = occurrences.ID(s.rule.Name, now.Format(time.RFC3339)+"-"+s.rule.version)
+		r.Covered = latest(r.Covered, now)
+		r.Rerun = false
+	case due.IsZero() || now.Before(due):
 		return wait, r
 	default:
 		r.Pending = occurrences.ID(s.rule.Name, due.UTC().Format(time.RFC3339))

@@ -147,9 +147,21 @@ func TestPromises(t *testing.T) {
 			f.stop()
 			f.start(edited)
 			f.until(45)
-			f.shows("cancelled", "")
+			f.shows("stored", "")
+			f.addWorker()
 			f.until(60)
-			f.stored("00:20 00:55")
+			f.stored("00:20 00:25-edited 00:55")
+		},
+		"an edit replaces a waiting job once the schedule is valid": func(f *flow) {
+			f.until(25)
+			f.configure(schedule{Name: "sweep", Cron: "daily"})
+			f.until(30)
+			f.shows("cancelled", `cron "daily"`)
+			f.addWorker()
+			f.configure(schedule{Name: "sweep", EverySec: 20, Payload: "new"})
+			f.until(35)
+			f.shows("confirmed", "")
+			f.stored("00:20 00:30-edited")
 		},
 		"a new payload keeps the times": func(f *flow) {
 			f.stop()
