@@ -201,6 +201,9 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 	if !f.job.Expires.IsZero() && f.job.Expires.Before(time.Now()) { // no error, so that a rerun can fetch results
 		report.notef("--expires %s has passed, so each new job becomes a dead letter.", f.expires)
 	}
+	if err := f.checkResultsAreKept(ctx, flow, report); err != nil {
+		return err
+	}
 	reader := newInputReader(f, cmd.InOrStdin(), inputs, report)
 	batch := reader.batchName(ctx)
 	report.batch = batch

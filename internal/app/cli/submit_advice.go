@@ -15,6 +15,7 @@ import (
 const (
 	idReused       = "id-reused"
 	batchCancelled = "batch-cancelled"
+	resultsOff     = "results-off"
 )
 
 // started says what becomes of the rows that have succeeded before, ahead of the first job.

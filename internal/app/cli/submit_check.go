@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // probedPositions is how many positions behind a file's last row are asked for. One would not do,
@@ -35,6 +37,31 @@ func (f *submitFlags) replacesByDigest() bool {
 func nothingToReplace(cmd *cobra.Command) error {
 	return usagef("no batch matches these inputs and flags, so --replace needs the --batch-id or --id-field of the jobs to replace. "+
 		"A changed file gets new ids; the first run printed its batch id, and `workpulling batches list %s` shows it after the |", cmd.Flags().Arg(0))
+}
+
+// checkResultsAreKept refuses to run jobs for an output that would lack their results.
+func (f *submitFlags) checkResultsAreKept(ctx context.Context, flow *client.Flow, report *submitReport) error {
+	writesResults := f.wait && (f.output.format == outputCSV || f.outputDir != "")
+	if !writesResults {
+		return nil
+	}
+	for start := time.Now(); ; {
+		// The producer answers this before it looks for the job, so a submitter's rights suffice.
+		_, err := flow.Result(ctx, randomBatchID())
+		refusal, _ := errors.AsType[*client.Error](err)
+		switch {
+		case refusal != nil && refusal.Problem == resultsOff:
+			return errors.New("nothing was submitted, because the flow keeps no results; set spec.results, or use --wait without -o csv and --output-dir")
+		case !errors.Is(err, client.ErrUnavailable):
+			return nil // the submission reports any other fault
+		case time.Since(start) >= waitOutageTimeout:
+			return err
+		}
+		report.waiting(err)
+		if !backoff.Sleep(ctx, maxIdleInterval) {
+			return interruptedError{context.Cause(ctx)}
+		}
+	}
 }
 
 // checkUnchanged returns an error unless the caller has a batch of these inputs, and the flow knows

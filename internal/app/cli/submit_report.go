@@ -310,7 +310,7 @@ func (r *submitReport) ended(o outcome) {
 	r.running = ""
 	refusal, _ := errors.AsType[*client.Error](o.err)
 	switch {
-	case refusal != nil && refusal.Problem == "results-off":
+	case refusal != nil && refusal.Problem == resultsOff:
 		r.summary.Succeeded++
 		r.sayOnce("The flow keeps no results; spec.results turns them on.")
 		r.files.skip()

@@ -73,6 +73,16 @@ func TestWaitOutlastsAnOutageAndNeedsNeitherListsNorIDs(t *testing.T) {
 	s.prints("submit jobs --wait --lines "+s.file("rows", "a\nb\nc\n"), 0, `Waiting, and trying again`, `(?ms)^a$.*^b$.*^c\n3 new, 0 known; 3 succeeded`)
 }
 
+func TestWaitStoresNothingForAnOutputThatWouldLackTheResults(t *testing.T) {
+	t.Parallel()
+	s := startSteeredWith(t, strings.Replace(steeredFlow, "results: {}, ", "", 1))
+	submit := "submit jobs --wait --batch-id may --csv " + s.file("rows.csv", ",to\n0,ana\n")
+	for _, output := range []string{" -o csv", " --output-dir " + filepath.Join(s.dir, "out")} {
+		s.prints(submit+output, exitFailed, `nothing was submitted, because the flow keeps no results; set spec.results`)
+	}
+	s.prints(submit, 0, `has the columns \["column1" "to"\]`, `1 new, 0 known; 1 succeeded`)
+}
+
 func TestWaitTakesTheSuccessThatOnlyABatchRemembers(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()

@@ -41,7 +41,7 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 		if options.NoHeader {
 			lines.putBack(records.taken...)
 		} else if options.OnHeader != nil {
-			options.OnHeader(first.line, slices.DeleteFunc(slices.Clone(columns.cells), isBlank))
+			options.OnHeader(first.line, slices.DeleteFunc(slices.Clone(columns.names), isBlank))
 		}
 		if options.OnColumns != nil {
 			options.OnColumns(columns.names)

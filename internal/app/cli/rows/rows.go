@@ -54,7 +54,7 @@ type Options struct {
 	OnlyColumns []string
 	// TSV is set if the file's name ends in .tsv.
 	TSV bool
-	// OnHeader, which may be nil, receives the line and the names of a CSV file's header.
+	// OnHeader, which may be nil, receives the line of a CSV file's header, and the names that its payloads have.
 	OnHeader func(line int, names []string)
 	// OnColumns, which may be nil, receives the names of Row.Cells before the first row. A column
 	// without a name has an empty one.
