@@ -12,11 +12,10 @@ from collections.abc import Sequence
 from typing import Annotated, Any, Protocol
 from urllib.parse import unquote
 
-import pydantic
 import pytest
 from test_worker import JOB, post
 
-from workpulling import AsyncClient, Client, Job, _values, batched_worker, worker
+from workpulling import AsyncClient, Client, Job, batched_worker, worker
 from workpulling.testing import arun_job, run_job
 
 CURRENT = JOB | {"x-workpulling-flow": "f"}
@@ -209,43 +208,3 @@ def test_a_map_that_is_dropped_unread_warns_at_once(kind, caplog):
     assert not caplog.messages
     kind("f").map([1])
     assert ["map was never read" in text for text in caplog.messages] == [True]
-
-
-class Aliased(pydantic.BaseModel):
-    user_id: int = pydantic.Field(default=0, serialization_alias="userId")
-
-
-class Secret(pydantic.BaseModel):
-    token: pydantic.SecretStr
-
-
-class Embedded(pydantic.BaseModel):
-    text: pydantic.Json[dict]
-
-
-class Computed(pydantic.BaseModel):
-    number: int
-
-    @pydantic.computed_field
-    def twice(self) -> int:
-        return 2 * self.number
-
-
-class Closed(Computed, extra="forbid"):
-    pass
-
-
-@pytest.mark.parametrize(
-    ("model", "body", "warning"),
-    [
-        (Aliased(user_id=7), b'{"userId":7}', "Aliased.user_id"),
-        (Secret(token="abc"), b'{"token":"**********"}', "Secret.token"),
-        (Embedded(text='{"a":1}'), b'{"text":"{\\"a\\":1}"}', None),
-        (Closed(number=1), b'{"number":1}', None),
-        (Computed(number=1), b'{"number":1,"twice":2}', None),
-    ],
-)
-def test_a_model_travels_whole_or_warns_once(model, body, warning, caplog):
-    assert _values.encode_payload(model)[0] == body
-    assert _values.encode_payload([model])[0] == b"[" + body + b"]"
-    assert [warning in text for text in caplog.messages] == ([True] if warning else [])

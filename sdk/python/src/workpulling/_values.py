@@ -18,6 +18,7 @@ from . import _codec
 from ._losses import is_model, member_path
 
 _SCALARS = (str, int, float, bool, types.NoneType)
+_JSON_TYPES = (*_SCALARS, list, tuple, dict)
 # As in JSON. int and float would also take "007", "1_000", "nan" and the digits of other scripts.
 _INTEGER = re.compile(r"-?(0|[1-9][0-9]*)")
 _NUMBER = re.compile(_INTEGER.pattern + r"(\.[0-9]+)?([eE][-+]?[0-9]+)?")
@@ -27,8 +28,8 @@ def difference(sent: Any, arrived: Any, path: str, *, as_declared: bool = False)
     """Says where two values first differ, without quoting either.
 
     Unlike ==, it tells True and Decimal(1) from 1, and takes a tuple and a list with the same members as equal.
-    as_declared allows the changes that annotations ask for: a conversion to a type that JSON lacks, and the loss of
-    a model's private and excluded fields.
+    as_declared allows the conversions of a type that JSON lacks: to the annotated one, without a model's private and
+    excluded fields, or else to its JSON form, such as a datetime's text.
     """
     kind = type(arrived)
     if kind is type(sent):
@@ -36,8 +37,10 @@ def difference(sent: Any, arrived: Any, path: str, *, as_declared: bool = False)
             return None
         if (fields := _fields_of(sent, not as_declared)) is not None:
             sent, arrived = fields, _fields_of(arrived, not as_declared)
-    elif as_declared and kind not in (*_SCALARS, list, tuple, dict):
+    elif as_declared and kind not in _JSON_TYPES:
         return None
+    elif as_declared and not isinstance(sent, (*_JSON_TYPES, Mapping)):
+        return difference(_codec.plain(sent), arrived, path, as_declared=True)
     members: Iterable[tuple[object, object, str]]
     if isinstance(arrived, dict) and isinstance(sent, Mapping):
         if hasattr(sent, "getlist") and any(len(sent.getlist(key)) > 1 for key in sent):  # as in a web form
@@ -211,11 +214,11 @@ def encode_payload(payload: object) -> tuple[bytes, str]:
 
 
 def encode_checkpoint(value: object) -> bytes:
-    """Raises TypeError unless the next attempt would read an equal value, as it has no annotation to convert by."""
+    """Raises TypeError if the next attempt would read less, or other keys."""
     try:
         body = _codec.to_json(value)
     except (TypeError, ValueError) as error:
         raise _codec.ValueChanged(_codec.why_unwritable(value, "checkpoint") or str(error)) from error
-    if fault := difference(value, json.loads(body), "checkpoint"):
-        raise _codec.ValueChanged(f"{fault}; save only strings, numbers, lists and dicts with string keys")
+    if fault := difference(value, json.loads(body), "checkpoint", as_declared=True):
+        raise _codec.ValueChanged(f"{fault}; give its dicts string keys")
     return body
