@@ -1,7 +1,7 @@
 // Converts payloads, results and checkpoints between values and bytes.
 
 import { types } from "node:util";
-import { asError, Reject } from "./errors.js";
+import { asError, Reject, ResultUnavailable } from "./errors.js";
 
 export const JSON_TYPE = "application/json";
 export const TEXT_TYPE = "text/plain; charset=utf-8";
@@ -71,18 +71,52 @@ function textOf({ body, contentType }: Content): string {
   }
 }
 
+// 2 ** 53 has 16 digits.
+const LONG_INTEGER = /(?<![\d.])\d{16}/;
+const TOKEN = /\\.|"|-?\d[\d.eE+-]*/gs;
+
+class InexactInteger extends RangeError {
+  constructor() {
+    super("it has an integer beyond 2 ** 53, which JavaScript would round; send that as a string");
+  }
+}
+
+/** Is JSON.parse, but refuses an integer whose digits would change. Node.js 20 shows a reviver no source text. */
+function parseExactly(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  if (!LONG_INTEGER.test(text)) return value;
+  let inString = false;
+  for (const [token] of text.matchAll(TOKEN)) {
+    if (token === '"') inString = !inString;
+    const isLongInteger = !inString && /^-?\d{16,}$/.test(token);
+    if (isLongInteger && String(Number(token)) !== token) throw new InexactInteger();
+  }
+  return value;
+}
+
 /** Returns the value that the content type describes. */
-function decode(content: Content): unknown {
-  if (isJson(content.contentType)) return content.body.length ? JSON.parse(textOf(content)) : undefined;
+function decode(content: Content, parse = parseExactly): unknown {
+  if (isJson(content.contentType)) return content.body.length ? parse(textOf(content)) : undefined;
   return isText(content.contentType) ? textOf(content) : content.body;
 }
 
 /** Is like decode, but returns the bytes of a result that contradicts its content type. */
-export function decodeResult(content: Content): unknown {
+export function decodeResult(content: Content, parse: typeof parseExactly = JSON.parse): unknown {
   try {
-    return content.body.length ? decode(content) : undefined;
-  } catch {
+    return content.body.length ? decode(content, parse) : undefined;
+  } catch (error) {
+    if (error instanceof InexactInteger) throw error;
     return content.body;
+  }
+}
+
+/** Is decodeResult for a job, whose worker can be written in another language. It throws ResultUnavailable. */
+export function decodeJobResult(content: Content, jobId: string): unknown {
+  try {
+    return decodeResult(content, parseExactly);
+  } catch (error) {
+    const message = `the job ${jobId} has succeeded, but its result cannot be read: ${asError(error).message}`;
+    throw new ResultUnavailable(message, { jobId });
   }
 }
 
@@ -90,7 +124,7 @@ function convert(content: Content, as: DecodingOptions<unknown>["as"]): unknown 
   if (as === "bytes") return content.body;
   if (!as) return decode(content);
   const text = textOf(content);
-  return as === "json" || (isJson(content.contentType) && /^\s*"/.test(text)) ? JSON.parse(text) : text;
+  return as === "json" || (isJson(content.contentType) && /^\s*"/.test(text)) ? parseExactly(text) : text;
 }
 
 /** Returns what a handler receives, or throws Reject. Only a schema makes it wait. No content is undefined. */

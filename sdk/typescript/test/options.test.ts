@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, batchedWorker, Client, verifyCallback, worker } from "../src/index.js";
 import { runJob } from "../src/testing.js";
-import { intake, recordWarnings } from "./support.js";
+import { intake } from "./support.js";
 
 console.error = () => undefined;
 
@@ -46,10 +46,13 @@ test("every call refuses jobId and its options in snake case", async (t) => {
   assert.equal(requests.length, 0);
 });
 
-test("another unknown option is ignored, with one warning", async (t) => {
-  const logged = recordWarnings(t);
-  const client = new Client("f", { url: (await intake(t)).url });
-  const options = { key: "k", backoff: 3, jobId: undefined };
-  for (const payload of [1, 2]) await client.submit(payload, options);
-  assert.match(logged().join("\n"), /^workpulling: submit has no option "backoff", .*notBefore.*$/);
+test("a misspelt option is refused, unless it is undefined", async (t) => {
+  const { url, requests } = await intake(t);
+  const client = new Client("f", { url });
+  const misspelt = { key: "k", dealy: 3 };
+  await assert.rejects(client.submit(1, misspelt), { name: "TypeError", message: /no option "dealy"; .*delay/ });
+  assert.equal(requests.length, 0);
+  const unset = { key: "k", dealy: undefined };
+  await client.submit(1, unset);
+  assert.equal(requests.length, 1);
 });
