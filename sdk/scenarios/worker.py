@@ -181,6 +181,10 @@ def serve_tasks(is_async: bool) -> None:
         square.batch([1])
         square.batch([1])
 
+    @app.task
+    def impatient() -> int:
+        return square.submit(2).result()
+
     app.run()
 
 

@@ -141,6 +141,7 @@ async function serveTasks(): Promise<void> {
     await square.batch([{ n: 1 }]);
   };
   app.task("twice", repeatBatch, { attempts: 1 });
+  app.task("impatient", async () => (await square.submit({ n: 2 })).result());
   await app.run();
 }
 

@@ -317,15 +317,6 @@ def test_a_type_is_any_printable_text():
     assert [request["workpulling-type"] for request in server.requests] == ["%C3%A9%2Fa"]
 
 
-@pytest.mark.parametrize("state", ["stored", "confirmed", "cancelled", "dead-lettered", "dropped"])
-def test_the_id_of_a_cancelled_or_dead_job_warns_once_for_a_call_or_a_batch(caplog, state):
-    with intake(*[(200, {}, json.dumps({"id": "a", "new": False, "state": state}))] * 5) as server:
-        client = Client("f", url=server.url)
-        for number, batch in enumerate([None, None, "b", "b", "b"]):
-            client.submit(1, id=str(number), batch=batch)
-    assert caplog.text.count("replace=True") == (0 if state in ("stored", "confirmed") else 3)
-
-
 def test_a_resumed_map_warns_once_of_its_cancelled_jobs(caplog):
     jobs = [{"id": id, "new": False, "state": "cancelled"} for id in "abc"]
     with intake((200, {}, json.dumps(jobs))) as server:

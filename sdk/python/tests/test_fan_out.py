@@ -6,7 +6,7 @@ import json
 import pytest
 from test_client import intake
 
-from workpulling import App, BatchCounts, Client, InvalidRequest, Job, NotFinished, _job, _warning, current_job
+from workpulling import App, BatchCounts, InvalidRequest, Job, NotFinished, _job, current_job
 from workpulling.testing import capture, run_job
 
 app = App("shop")
@@ -133,13 +133,3 @@ def test_members_wait_for_a_full_backlog():
     with intake(*((200, {}, json.dumps(answer)) for answer in answers)) as server:
         assert App("f", url=server.url).task(lambda a: a, name="t").batch([1, 2]).id == "ana|b"
     assert json.loads(server.bodies[1]) == json.loads(server.bodies[0])[1:]
-
-
-@pytest.mark.parametrize(("flow", "warnings"), [("shop", 1), ("other", 0)])
-@pytest.mark.parametrize("wait", [lambda client: client.job("a").result(), lambda client: list(client.map([]))])
-def test_a_job_that_waits_for_its_own_flow_warns_once(flow, warnings, wait, in_job, monkeypatch, caplog):
-    monkeypatch.setattr(_warning, "_flows_with_waiting_jobs", set())
-    with intake(*[(200, {}, '{"capabilities": []}')] * 4) as server:
-        for _ in range(2):
-            wait(Client(flow, url=server.url))
-    assert caplog.text.count("task.batch(items, then=") == warnings

@@ -4,6 +4,7 @@ import { BatchHandle } from "./batch.js";
 import { coalesce } from "./coalesce.js";
 import { type Content, encode } from "./codec.js";
 import type { Location, Response } from "./connection.js";
+import { currentJob } from "./context.js";
 import {
   ConfigurationError,
   IdReused,
@@ -24,11 +25,11 @@ import {
   now,
   optionHeaders,
   type Receipt,
+  type SendOptions,
   signalOf,
   sleep,
   startWait,
   type SubmitOptions,
-  UNIQUE_ADVICE,
   type Wait,
   type WaitOptions,
 } from "./flow.js";
@@ -39,19 +40,31 @@ import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.j
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, type Page, PAGE_JOBS, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import { checkTransaction, insertRow, isOutboxJob, jobIdOf, rowOf, type Transaction } from "./outbox.js";
-import { type JobStatus, repeatsFailedJob, statusOf } from "./status.js";
+import { describeEndedJob, type JobStatus, repeatsFailedJob, statusOf } from "./status.js";
 
 export interface ClientOptions extends Location {
   /** The seconds for which a request without success is repeated. The default is 120. */
   retryFor?: number;
+  /** Lets a job wait for other jobs of its flow, which otherwise rejects it. The pool stops once all slots wait. */
+  allowWaitInJob?: boolean;
 }
 
-export const CLIENT_OPTIONS = ["namespace", "url", "socket", "tokenFile", "caFile", "retryFor"] as const;
+export const CLIENT_OPTIONS = [
+  "namespace",
+  "url",
+  "socket",
+  "tokenFile",
+  "caFile",
+  "retryFor",
+  "allowWaitInJob",
+] as const;
 
 export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "unique", "coalesce", ...JOB_OPTIONS] as const;
 const NOT_WITH_UNIQUE = ["id", "replace", "batch", "expires", "notBefore", "coalesce"] as const;
 
 const OUTBOX_WARNING_SECONDS = 10;
+const UNIQUE_ADVICE =
+  "to run a task after the last of several changes, use the option unique instead of id and replace";
 
 const isUnknownJob = (error: unknown): error is NotFound => error instanceof NotFound && error.problem === "not-found";
 const notArrived = (id: string): string =>
@@ -77,7 +90,7 @@ export class JobHandle<Result = unknown> {
   /** Returns the status once the job has ended in any way. */
   async wait(options: WaitOptions = {}): Promise<JobStatus> {
     const wait = startWait("wait", options);
-    this.#flow.warnIfOwnJobWaits();
+    await this.#checkWait(options);
     for (;;) {
       const status = statusOf(jsonOf(await this.#onceKnown(wait, () => this.#flow.poll(this.id, "", wait))));
       if (status.state !== "stored") return status;
@@ -91,8 +104,8 @@ export class JobHandle<Result = unknown> {
 
   /** Returns the handler's value, or throws JobFailed, JobCancelled or ResultUnavailable. */
   async result(options: WaitOptions = {}): Promise<Result> {
-    this.#flow.warnIfOwnJobWaits();
     const wait = startWait("result", options);
+    await this.#checkWait(options);
     return (await this.#onceKnown(wait, () => this.#flow.result(this.id, wait))) as Result;
   }
 
@@ -106,6 +119,19 @@ export class JobHandle<Result = unknown> {
       if (error instanceof InvalidRequest && error.problem === "already-finished") return false;
       throw error;
     }
+  }
+
+  /** Is Flow.checkWait, but allows a call that returns at once. */
+  async #checkWait({ timeout, signal }: WaitOptions): Promise<void> {
+    if (timeout === 0 || !this.#flow.forbidsWait) return;
+    const hasEnded = await this.status({ signal }).then(
+      ({ state }) => state !== "stored",
+      (error: unknown) => {
+        if (!isUnknownJob(error)) throw error;
+        return !this.#mayBeInOutbox;
+      },
+    );
+    if (!hasEnded) this.#flow.checkWait();
   }
 
   get #mayBeInOutbox(): boolean {
@@ -142,7 +168,7 @@ export class JobHandle<Result = unknown> {
   }
 }
 
-export function flowOf(flow: string, { retryFor = 120, ...location }: ClientOptions): Flow {
+export function flowOf(flow: string, { retryFor = 120, allowWaitInJob, ...location }: ClientOptions): Flow {
   // Both become part of the host that receives the token.
   for (const name of [flow, location.namespace ?? "default"]) {
     if (typeof name !== "string" || !/^[a-z0-9-]+$/.test(name)) {
@@ -151,7 +177,7 @@ export function flowOf(flow: string, { retryFor = 120, ...location }: ClientOpti
       );
     }
   }
-  return new Flow(flow, retryFor, location);
+  return new Flow(flow, retryFor, location, allowWaitInJob);
 }
 
 /** Reports whether a header carries the text unchanged. */
@@ -227,20 +253,48 @@ async function store(
   if (batch !== undefined) headers["workpulling-batch"] = encodeURIComponent(batch);
   if (unique) headers["workpulling-unique"] = "true";
   if (type !== undefined) headers["workpulling-type"] = encodeURIComponent(type);
-  try {
-    const request = { method: "POST", path: "jobs", headers, body, options };
-    const response = await flow.send(request, { jobId: id, signal, deadline, strict: deadline !== undefined });
-    const receipt = jsonOf(response) as Receipt;
-    if (replace) flow.warnIfNotReplaced(id, receipt);
-    // Without an id of the caller's, coalesce goes on to another one.
-    if (options.id && !replace && repeatsFailedJob(receipt)) flow.warnNotRun(id, receipt.state, batch);
-    return receipt;
-  } catch (error) {
-    if (replace && error instanceof IdReused && error.message.includes("has succeeded")) {
+  const request = { method: "POST", path: "jobs", headers, body, options };
+  const sending = { jobId: id, signal, deadline, strict: deadline !== undefined };
+  let isRepeatExpected = batch !== undefined || callerHasRunBefore();
+  const response = await flow
+    .send(request, { ...sending, onResend: () => (isRepeatExpected = true) })
+    .catch((error: unknown) => {
+      if (!replace || !(error instanceof IdReused)) throw error;
       throw new IdReused(`${error.message}; ${UNIQUE_ADVICE}`, error);
-    }
-    throw error;
+    });
+  const receipt = jsonOf(response) as Receipt;
+  if (receipt.new && replace) flow.warnIfFullId(id, receipt);
+  const isCallersId = id === options.id;
+  if (receipt.new || !isCallersId) return receipt;
+  if (!isRepeatExpected) await checkRepeat(flow, id, receipt, replace, sending);
+  else if (repeatsFailedJob(receipt)) flow.warnNotRun(id, receipt.state, batch);
+  return receipt;
+}
+
+/** Reports whether the calling job may have made the submission in an earlier run, and must be able to go on. */
+function callerHasRunBefore(): boolean {
+  const job = currentJob();
+  return job !== undefined && (job.attempt > 1 || job.headers["ce-workpullingredelivered"] === "true");
+}
+
+/** Throws IdReused if a call that has stored nothing does not lead to the run that it asks for. */
+async function checkRepeat(
+  flow: Flow,
+  id: string,
+  receipt: Receipt,
+  replace: boolean | undefined,
+  sending: SendOptions,
+): Promise<void> {
+  const details = { problem: "id-reused", jobId: id };
+  if (repeatsFailedJob(receipt)) throw new IdReused(describeEndedJob(id, receipt.state), details);
+  if (!replace) return;
+  let cause = "it has ended";
+  if (receipt.state === "stored") {
+    const { state, worker } = statusOf(jsonOf(await flow.send({ method: "GET", path: jobPath(receipt.id) }, sending)));
+    if (state === "stored" && !worker) return; // an equal job that waits needs no replacement
+    if (state === "stored") cause = "a worker has it";
   }
+  throw new IdReused(`job ${JSON.stringify(id)} was not replaced, because ${cause}; ${UNIQUE_ADVICE}`, details);
 }
 
 /**

@@ -52,6 +52,9 @@ export interface Response extends Content {
 /** A request had a connection, on which nothing moved for its timeout. */
 export class SilentConnection extends Error {}
 
+/** A request had no connection, so nothing was sent. */
+export class NotConnected extends Error {}
+
 /** Takes the place of the flows in a test. What it throws reaches the client's caller, without a retry. */
 export interface StandIn {
   send(flow: string, request: Request): Promise<Response>;
@@ -212,7 +215,9 @@ export class Connection {
       .catch((error: unknown) => {
         const cause = asError(error instanceof AggregateError ? error.errors[0] : error);
         const message = `no answer from ${socket ?? url.origin}: ${cause.message}${adviceFor(cause, socket)}`;
-        throw isSilent ? new SilentConnection(message) : new Error(message);
+        if (isSilent) throw new SilentConnection(message);
+        const { syscall } = cause as NodeJS.ErrnoException;
+        throw syscall === "connect" || syscall === "getaddrinfo" ? new NotConnected(message) : new Error(message);
       })
       .finally(() => clearTimeout(timer));
   }

@@ -78,7 +78,11 @@ export class ResultUnavailable extends WorkpullingError {
   override name = "ResultUnavailable";
 }
 
-/** The id is known with another payload. */
+/**
+ * Nothing was stored, because the id is that of another job.
+ *
+ * That job has another payload, was cancelled or has failed, or has started and can no longer be replaced.
+ */
 export class IdReused extends WorkpullingError {
   override name = "IdReused";
 }

@@ -2,10 +2,11 @@
 
 import { setMaxListeners } from "node:events";
 import { setTimeout } from "node:timers/promises";
-import { decodeResult, JSON_TYPE } from "./codec.js";
+import { decodeJobResult, decodeResult, JSON_TYPE } from "./codec.js";
 import {
   Connection,
   type Location,
+  NotConnected,
   type Request,
   type Response,
   SilentConnection,
@@ -17,11 +18,13 @@ import {
   errorOf,
   InvalidRequest,
   NotFinished,
+  Reject,
   retriedStatuses,
   Unavailable,
   type WorkpullingError,
 } from "./errors.js";
 import { checkOptions } from "./options.js";
+import { describeEndedJob } from "./status.js";
 import { WarningLog } from "./warning.js";
 
 export interface CallOptions {
@@ -55,7 +58,11 @@ export const JOB_OPTIONS = [
 ] as const;
 
 export interface SubmitOptions extends JobOptions {
-  /** A repeat of the id by your account stores no second job. The default is a new one. */
+  /**
+   * A repeat of the id by your account stores no second job. The default is a new one.
+   *
+   * The call throws IdReused if the id is that of a cancelled or failed job, or if replace finds a job that has started.
+   */
   id?: string;
   /** The name of a batch that the job joins. Call closeBatch after the last job. */
   batch?: string;
@@ -82,12 +89,14 @@ export interface Receipt {
   state?: string;
 }
 
-interface SendOptions extends CallOptions {
+export interface SendOptions extends CallOptions {
   jobId?: string;
   /** A time on the clock that now() reads. */
   deadline?: number;
   /** The deadline also ends a request that is on its way. */
   strict?: boolean;
+  /** Is called before the request is repeated, if an earlier try may have had its effect. */
+  onResend?: () => void;
 }
 
 export interface WaitOptions extends CallOptions {
@@ -110,9 +119,6 @@ const MAX_LONG_POLLS = 100;
 const LOOK_UPS_PER_SECOND = 250;
 const WARNING_SECONDS = 10;
 const REPLACE_WARNING_SECONDS = 60;
-export const UNIQUE_ADVICE =
-  "to run a task after the last of several changes, use the option unique instead of id and replace, " +
-  "or coalesce if the flow's producer is older than 0.7.0";
 // The start of the full id of a job that an SDK has submitted, by itself or as a member of a batch.
 const FULL_ID = /^(\|[^|]+|batches\/[^|]+)\|./;
 const FULL_ID_ADVICE =
@@ -120,6 +126,8 @@ const FULL_ID_ADVICE =
   "or correct a member of a batch with Edit and submit again in the console";
 // A token that has just rotated, or a pod that has just started, is accepted a moment later.
 const UNAUTHORIZED_RETRIES = 4;
+// With any other problem, the intake says that it has changed nothing. A proxy's answer has none.
+const UNDECIDED_PROBLEMS = [undefined, "unavailable", "internal"];
 
 /** The features that an older producer lacks, by the header that it refuses. */
 const FEATURES: Partial<Record<string, string>> = {
@@ -131,8 +139,6 @@ const FEATURES: Partial<Record<string, string>> = {
   "fan-out": "a final step",
   after: "a final step",
 };
-
-const flowsWithWaitingJobs = new Set<string>();
 
 /** Returns monotonic seconds. */
 export const now = (): number => performance.now() / 1000;
@@ -199,6 +205,7 @@ export class Flow {
     readonly name: string,
     private readonly retryFor: number,
     location: Location,
+    private readonly allowWaitInJob = false,
   ) {
     this.jobWarnings = new WarningLog(name);
     this.#connection = new Connection(name, location);
@@ -208,27 +215,24 @@ export class Flow {
     return this.#connection.standIn;
   }
 
-  warnIfNotReplaced(id: string, receipt: Receipt): void {
-    const hasSucceeded = !receipt.new && receipt.state === "confirmed";
-    const notReplaced = hasSucceeded || FULL_ID.test(id);
-    if (!notReplaced || now() < this.#nextReplaceWarning) return;
+  /** Takes the id of a replacement that was stored. */
+  warnIfFullId(id: string, receipt: Receipt): void {
+    if (!FULL_ID.test(id) || now() < this.#nextReplaceWarning) return;
     this.#nextReplaceWarning = now() + REPLACE_WARNING_SECONDS;
-    const text = hasSucceeded
-      ? `job ${JSON.stringify(id)} has succeeded, so replace stored nothing; ${UNIQUE_ADVICE}`
-      : `replace got a full id, and stored the separate job ${JSON.stringify(receipt.id)}; ${FULL_ID_ADVICE}`;
+    const text = `replace got a full id, and stored the separate job ${JSON.stringify(receipt.id)}; ${FULL_ID_ADVICE}`;
     console.warn("workpulling: flow %s: %s", this.name, text);
   }
 
-  /** Warns once in a process. A test has no slots that could run out. */
-  warnIfOwnJobWaits(): void {
-    const job = currentJob();
-    if (job?.flow !== this.name || this.standIn || flowsWithWaitingJobs.has(this.name)) return;
-    flowsWithWaitingJobs.add(this.name);
-    console.warn(
-      "workpulling: flow %s: job %j waits for jobs of its own flow, and holds a slot meanwhile; if all slots do so, " +
-        "the pool stops. Use task.batch(items, { then: other.prepare(...) }) instead",
-      this.name,
-      job.id,
+  get forbidsWait(): boolean {
+    return currentJob()?.flow === this.name && !this.allowWaitInJob;
+  }
+
+  /** Rejects the calling job if it is of this flow. A retry would submit its children again, and fail again. */
+  checkWait(): void {
+    if (!this.forbidsWait) return;
+    throw new Reject(
+      `a job must not wait for jobs of its own flow ${this.name}, because the pool stops once all slots do so; ` +
+        "use task.batch(items, { then: other.prepare(...) }), or give the App or Client allowWaitInJob: true",
     );
   }
 
@@ -238,12 +242,7 @@ export class Flow {
       if (this.#warnedBatches.has(batch)) return;
       this.#warnedBatches.add(batch);
     }
-    console.warn(
-      "workpulling: flow %s: job %j was %s, so nothing was stored; to run it again, pass replace: true",
-      this.name,
-      id,
-      state,
-    );
+    console.warn("workpulling: flow %s: %s", this.name, describeEndedJob(id, state));
   }
 
   /** Returns the seconds before a request is repeated, and warns if it has failed for a while. */
@@ -258,7 +257,7 @@ export class Flow {
 
   /** Returns a successful response. It repeats the request until the deadline, or else for retryFor. */
   async send(request: Request, options: SendOptions): Promise<Response> {
-    const { jobId, signal, deadline = now() + this.retryFor, strict } = options;
+    const { jobId, signal, deadline = now() + this.retryFor, strict, onResend } = options;
     const { standIn } = this;
     share(signal);
     // A submission carries the ids of its jobs, so the flow recognizes a repeat.
@@ -272,6 +271,7 @@ export class Flow {
       if (response instanceof SilentConnection && repeatsEarly && !next.newConnection) {
         // The producer may only be slow, so this repeat does not depend on retryFor.
         next = { ...request, newConnection: true };
+        onResend?.();
         continue;
       }
       let error: WorkpullingError;
@@ -294,6 +294,7 @@ export class Flow {
       // A request without time for its answer would hide the cause.
       if (left <= (strict ? pause : retryAfter)) throw error;
       await sleep(Math.min(pause, left), signal);
+      if (!(response instanceof NotConnected) && UNDECIDED_PROBLEMS.includes(error.problem)) onResend?.();
     }
   }
 
@@ -328,7 +329,7 @@ export class Flow {
   async result(jobId: string, wait: Wait): Promise<unknown> {
     for (;;) {
       try {
-        return decodeResult(await this.poll(jobId, "/result", wait));
+        return decodeJobResult(await this.poll(jobId, "/result", wait), jobId);
       } catch (error) {
         if (!(error instanceof NotFinished) || this.standIn || now() >= (wait.deadline ?? Infinity)) throw error;
       }

@@ -11,7 +11,7 @@ import {
   type Payloads,
   UNKNOWN,
 } from "./bulk.js";
-import { decodeResult } from "./codec.js";
+import { decodeJobResult } from "./codec.js";
 import type { Request } from "./connection.js";
 import * as errors from "./errors.js";
 import {
@@ -96,6 +96,7 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
     this.#window = options.window ?? 10_000;
     if (!(this.#window >= 1)) throw new RangeError("window must be at least 1");
     if (options.resume && options.batch === undefined) throw new TypeError("resume needs the name of the batch");
+    flow.checkWait(); // not at the first read, or a job that never reads its map would succeed
     this.batch = options.batch ?? randomUUID();
     this.#flow = flow;
     this.#warnings = new WarningLog(flow.name);
@@ -142,7 +143,6 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
   async *#generate(): AsyncGenerator<Result | errors.WorkpullingError> {
     const submitter = this.#submitter;
     clearTimeout(this.#unreadTimer);
-    this.#flow.warnIfOwnJobWaits();
     try {
       await this.#begin();
       for (;;) {
@@ -324,8 +324,10 @@ export function outcomeOf({
     return new errors.JobFailed(message, { problem: "dead-lettered", jobId });
   }
   if (error !== undefined) return new errors.ResultUnavailable(error, { jobId });
-  return decodeResult({
-    body: result === undefined ? Buffer.from(resultBase64, "base64") : Buffer.from(result),
-    contentType,
-  });
+  const body = result === undefined ? Buffer.from(resultBase64, "base64") : Buffer.from(result);
+  try {
+    return decodeJobResult({ body, contentType }, jobId);
+  } catch (unavailable) {
+    return unavailable;
+  }
 }

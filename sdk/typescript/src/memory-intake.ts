@@ -116,7 +116,8 @@ export class MemoryIntake {
       cancel(job);
     }
     if (query.has("wait") && job.status.state === "stored") await this.finish(job);
-    return action === "result" ? resultOf(job) : json(job.status);
+    if (action === "result") return resultOf(job);
+    return json({ ...job.status, worker: job.cancelAttempt && "test" });
   }
 
   #submit({ headers = {}, body = Buffer.alloc(0), options }: Request): Response {

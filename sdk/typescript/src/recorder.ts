@@ -208,6 +208,7 @@ class RecordedJob implements CapturedJob {
     const options = { id, type, flow: this.flow, key: status.key, attempt: this.#nextAttempt, checkpoint, cancelled };
     const headers = Object.entries(stored.headers).filter(([name]) => DELIVERED_HEADERS.includes(name));
     headers.push(["ce-workpullingsequence", String(this.#sequence)]);
+    if (this.outcome) headers.push(["ce-workpullingredelivered", "true"]);
     if (stored.members) headers.push(["ce-workpullingafter", stored.headers["workpulling-after"]]);
     const attempt = new RecordedAttempt(this.#recorder, stored, options, Object.fromEntries(headers));
     attempt.depth = this.#depth;

@@ -61,3 +61,7 @@ export function statusOf(answer: unknown): JobStatus {
 export function repeatsFailedJob(receipt: { new?: boolean; state?: string }): boolean {
   return !receipt.new && ["cancelled", "dead-lettered", "dropped"].includes(receipt.state ?? "");
 }
+
+export const describeEndedJob = (id: string, state?: string): string =>
+  `job ${JSON.stringify(id)} does not run, because its id is that of a ${state ?? "finished"} job; ` +
+  "to run it, pass replace: true";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { App, currentJob, Reject } from "../src/index.js";
+import { App, currentJob, Reject, type Task } from "../src/index.js";
 import { capture, runJob } from "../src/testing.js";
-import { type Answer, intake, recordWarnings, serve } from "./support.js";
+import { type Answer, intake } from "./support.js";
 
 console.error = () => undefined;
 
@@ -142,23 +142,37 @@ test("two calls of one attempt need another name or final step", async () => {
   assert.equal(submitted.length, 6);
 });
 
-test("a job that waits for its own flow is warned once", async (t) => {
-  const logged = recordWarnings(t);
-  const { url } = await intake(t);
-  const waits = {
-    result: (app: App) => app.client.job("a").result(),
-    wait: (app: App) => app.client.job("a").wait(),
-    map: (app: App) => app.client.map([], { signal: AbortSignal.abort() })[Symbol.asyncIterator]().next(),
-  };
-  for (const [flow, wait] of Object.entries(waits)) {
-    const app = new App(flow, { url });
-    app.task("parent", () => wait(app).catch(() => undefined));
-    const send = await serve(t, app);
-    const before = logged().length;
-    const headers = { "ce-type": "parent", "content-type": "application/json" };
-    await send({ ...headers, "x-workpulling-flow": "other" }, "1");
-    assert.equal(logged().length, before);
-    for (let job = 0; job < 2; job++) await send({ ...headers, "x-workpulling-flow": flow }, "1");
-    assert.match(logged().slice(before).join("\n"), /^.*job "a" waits for jobs of its own flow.*task\.batch.*$/);
-  }
+type Child = Task<number, number>;
+const waits: Record<string, (child: Child) => Promise<unknown>> = {
+  result: async (child) => (await child.submit(2)).result(),
+  wait: async (child) => (await child.submit(2)).wait({ timeout: 60 }),
+  map: (child) => child.map([2])[Symbol.asyncIterator]().next(),
+};
+for (const [name, wait] of Object.entries(waits)) {
+  test(`${name} rejects a job of the same flow, unless the option allows it`, async () => {
+    for (const [flow, allowWaitInJob, state] of [
+      ["shop", false, "rejected"],
+      ["shop", true, "confirmed"],
+      ["other", false, "confirmed"],
+    ] as const) {
+      const app = new App("shop", { allowWaitInJob });
+      const child = app.task("child", (number: number) => number);
+      const parent = app.task("parent", () => wait(child).then(() => undefined));
+      const outcome = await runJob(parent, undefined, { flow });
+      assert.equal(outcome.state, state);
+      if (state === "rejected") assert.match(String(outcome.error), /task\.batch\(.*allowWaitInJob/);
+    }
+  });
+}
+
+test("a job can read a finished job of its own flow, but cannot leave a map unread", async () => {
+  const app = new App("shop");
+  const child = app.task("child", (number: number) => number);
+  const reading = app.task("reading", () => child.job("done").result());
+  const mapping = app.task("mapping", () => void child.map([2]));
+  using jobs = capture(app);
+  await child.submit(2, { id: "done" });
+  await jobs.run();
+  assert.equal((await runJob(reading, undefined)).result, 2);
+  assert.equal((await runJob(mapping, undefined)).state, "rejected");
 });

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "node:test";
 import * as otherCopy from "workpulling";
 import { z } from "zod";
-import { App, Client, currentJob, Delay, Reject, type Task } from "../src/index.js";
+import { App, type AppOptions, Client, currentJob, Delay, Reject, type Task } from "../src/index.js";
 import { capture, runJob } from "../src/testing.js";
 import { intake } from "./support.js";
 
@@ -15,8 +15,8 @@ async function all<T>(items: AsyncIterable<T>) {
   return list;
 }
 
-function shop() {
-  const app = new App("shop");
+function shop(options: AppOptions = {}) {
+  const app = new App("shop", options);
   const ran: string[] = [];
   const double = app.task("double", (number: number) => {
     if (number < 0) throw new Reject("negative");
@@ -147,7 +147,7 @@ test("maps, batches and many waits need no timers, and tasks keep the caller's c
 });
 
 test("concurrent waits share an attempt, and a wait that cannot end throws", async () => {
-  const { app, ran, double } = shop();
+  const { app, ran, double } = shop({ allowWaitInJob: true });
   const early: App = new App("early", { startup: async () => (await early.task("a", () => 1).submit()).wait() });
   using jobs = capture([app, early]);
   const handle = await double.submit(1);
@@ -159,7 +159,7 @@ test("concurrent waits share an attempt, and a wait that cannot end throws", asy
 });
 
 test("runJob alone captures only clients without an address", async (t) => {
-  const { app, parent, double } = shop();
+  const { app, parent, double } = shop({ allowWaitInJob: true });
   const outcomes = await Promise.all([1, 2].map((number) => runJob(parent, number)));
   assert.deepEqual(
     outcomes.map(({ submitted }) => submitted.map((job) => job.payload)),

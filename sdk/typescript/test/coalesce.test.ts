@@ -124,22 +124,6 @@ test("in a capture, equal calls share a job until it has run", async (t) => {
   assert.equal(jobs.submitted.length, 6 + 3 * variants.length);
 });
 
-test("a replace after a success points to unique, and warns once a minute", async (t) => {
-  const logged = recordWarnings(t);
-  let seconds = 0;
-  t.mock.method(performance, "now", () => 1000 * seconds);
-  const app = new App("f");
-  const task = app.task("a", (number: number) => number).options({ id: "a", replace: true });
-  using jobs = capture(app);
-  await task.submit(1).then(() => task.submit(1));
-  await jobs.run();
-  await task.submit(1, { replace: false });
-  assert.deepEqual(logged(), []);
-  for (seconds of [0, 59, 60]) await task.submit(1);
-  assert.match(logged().join("\n"), /^.*job "a" has succeeded.*unique.*\n.*$/);
-  await assert.rejects(task.submit(2), { name: "IdReused", problem: "id-reused", message: /option unique/ });
-});
-
 for (const [id, warns] of [
   ["|local|17", true],
   ["batches/a-1|a-1-0", true],

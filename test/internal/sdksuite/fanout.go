@@ -43,4 +43,5 @@ func (s Session) FanOut() {
 	s.Expect(s.call(flow, "jobs", "", object{"type": "total"})).To(HaveLen(4))
 
 	s.Expect(s.Run(flow, object{}, object{"type": "twice"})).To(isError("JobFailed", "give each call another name"))
+	s.Expect(s.Run(flow, object{}, object{"type": "impatient"})).To(isError("JobFailed", "use task.batch("))
 }

@@ -109,6 +109,25 @@ var Scenarios = []Scenario{
 		s.Expect(s.call("main", "status", "unknown")).To(isError("NotFound", ""))
 		s.Expect(s.call("main", "submit", "x", object{"priority": "urgent"})).To(isError("InvalidRequest", ""))
 	}},
+	{Name: "a submission leads to a run or fails", Run: func(s Session) {
+		again := func(payload any, id string, replace bool) any {
+			return s.call("main", "submit", payload, object{"id": id, "replace": replace})
+		}
+		s.Expect(s.call("main", "cancel", s.submit("main", "soon", object{"id": "reminder", "delay": 3600}))).To(BeTrue())
+		s.Expect(again("soon", "reminder", false)).To(isError("IdReused", "cancelled job"))
+		s.Expect(s.call("main", "result", again("soon", "reminder", true))).To(Equal("soon"))
+		s.Expect(again("soon", "reminder", true)).To(isError("IdReused", "it has ended"))
+
+		// The strict key keeps the second job waiting.
+		running := object{"id": "first", "key": "repeats", "replace": true}
+		waiting := object{"id": "second", "key": "repeats", "replace": true}
+		s.submit("main", hold("repeats"), running)
+		s.awaitGate("repeats reached")
+		s.Expect(s.call("main", "submit", hold("repeats"), running)).To(isError("IdReused", "a worker has it"))
+		s.Expect(s.submit("main", "next", waiting)).To(Equal(s.submit("main", "next", waiting)))
+		s.open("repeats")
+		s.Expect(s.call("main", "result", "second")).To(Equal("next"))
+	}},
 	{Name: "unique calls share a job until it starts", Run: func(s Session) {
 		later := object{"unique": true, "delay": 3600}
 		waiting := s.submit("main", "unique", later)
@@ -135,7 +154,7 @@ var Scenarios = []Scenario{
 	}},
 	{Name: "only a job that extends its timeout outlives it", Run: func(s Session) {
 		extended := s.submit("mounted", object{"seconds": 5, "extend": 60})
-		s.Expect(s.Run("mounted", object{"seconds": 3600}, object{"id": "endless"})).To(isError("JobFailed", "time"))
+		s.Expect(s.Run("mounted", object{"seconds": 3600}, object{"id": "endless", "batch": "endless"})).To(isError("JobFailed", "time"))
 		s.Expect(s.call("mounted", "result", extended)).To(has(object{"attempt": 1}))
 	}},
 	// In a cluster, the driver lacks the right to read logs.
@@ -147,8 +166,8 @@ var Scenarios = []Scenario{
 		long := s.submit("main", object{"do": "log", "message": strings.Repeat("x", 5000)})
 		s.Expect(s.call("main", "wait", short)).To(hasLog(object{"text": "printed café\nlogged\n"}))
 		s.Expect(s.call("main", "wait", long)).To(hasLog(object{"text": HaveSuffix("logged\n"), "size": 5016, "cut": true}))
-		// The previous scenario has the same job, so only one of them waits for the timeout.
-		timedOut := s.submit("mounted", object{"seconds": 3600}, object{"id": "endless"})
+		// The previous scenario has the same job, so only one of them waits for the timeout. A batch's member can be repeated.
+		timedOut := s.submit("mounted", object{"seconds": 3600}, object{"id": "endless", "batch": "endless"})
 		s.Expect(s.call("mounted", "wait", timedOut)).To(hasLog(object{"text": "working for 3600\n"}))
 	}},
 	{Name: "the report of an exception pushes nothing out of the log", LocalOnly: true, Run: func(s Session) {

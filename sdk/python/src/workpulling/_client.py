@@ -44,6 +44,7 @@ class Client:
 
     A request without success is repeated for retry_for seconds. Threads can share a client.
     outbox is the table or schema.table for the jobs that are submitted in a transaction.
+    A job that waits for another job of its flow is rejected, unless allow_wait_in_job is set.
 
     It sends 32 requests at a time, ignores socket.setdefaulttimeout, and logs to the logger workpulling. A client
     watches up to 100 jobs at once. It polls further ones, at an interval that grows to four seconds for each thousand
@@ -51,9 +52,15 @@ class Client:
     """
 
     def __init__(
-        self, flow: str, *, retry_for: float = 120, outbox: str = DEFAULT_OUTBOX, **location: Unpack[Location]
+        self,
+        flow: str,
+        *,
+        retry_for: float = 120,
+        outbox: str = DEFAULT_OUTBOX,
+        allow_wait_in_job: bool = False,
+        **location: Unpack[Location],
     ) -> None:
-        self._flow = Flow(checked_name(flow), retry_for, outbox)
+        self._flow = Flow(checked_name(flow), retry_for, outbox, allow_wait_in_job)
         self._connection = Connection(flow, location)
 
     def submit(
@@ -71,7 +78,7 @@ class Client:
     ) -> "JobHandle":
         """Returns once the job is stored. Repeating the call with the same id stores no second job.
 
-        If the job of that id is cancelled or dead, nothing runs without replace, and the call logs a warning.
+        It raises IdReused if the id is that of a cancelled or failed job, or if replace finds a job that has started.
 
         type is the name of the job's task. The job joins the batch with the name in batch.
         After timeout seconds, the call raises Unavailable.
@@ -86,7 +93,7 @@ class Client:
         then only inserts a row into the flow's outbox, and the job runs if that is committed. An id merges only
         identical calls. transaction cannot be combined with unique, replace, batch, coalesce or timeout.
 
-        A Pydantic payload that does not validate back to an equal model, as with a SecretStr, is sent with a warning.
+        It raises TypeError for a payload that would arrive changed, such as a model with a SecretStr.
         """
         given = given_options(
             id=id, batch=batch, timeout=timeout, coalesce=coalesce, unique=unique, transaction=transaction
@@ -224,9 +231,15 @@ class AsyncClient:
     """Is Client for asyncio."""
 
     def __init__(
-        self, flow: str, *, retry_for: float = 120, outbox: str = DEFAULT_OUTBOX, **location: Unpack[Location]
+        self,
+        flow: str,
+        *,
+        retry_for: float = 120,
+        outbox: str = DEFAULT_OUTBOX,
+        allow_wait_in_job: bool = False,
+        **location: Unpack[Location],
     ) -> None:
-        self._flow = Flow(checked_name(flow), retry_for, outbox)
+        self._flow = Flow(checked_name(flow), retry_for, outbox, allow_wait_in_job)
         self._connection = AsyncConnection(flow, location)
 
     async def submit(

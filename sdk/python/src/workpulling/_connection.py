@@ -137,6 +137,10 @@ class SilentConnection(ConnectionError):
     """A request had a connection, on which nothing moved for its timeout."""
 
 
+class NotConnected(ConnectionError):
+    """A request had no connection, so nothing was sent."""
+
+
 class Interceptor(Protocol):
     """Answers requests in place of the flows, during a test."""
 
@@ -246,7 +250,11 @@ class _Connection(abc.ABC, Generic[Transport]):
             advice = "; check the flow's name and namespace"
         elif cause and self._address and self._address.socket not in (None, str(POD_SOCKET)):
             advice = "; start `workpulling run` if it has stopped"
-        kind = SilentConnection if isinstance(error, httpx.ReadTimeout) else ConnectionError
+        kind: type[ConnectionError] = ConnectionError
+        if isinstance(error, httpx.ReadTimeout):
+            kind = SilentConnection
+        elif cause or isinstance(error, httpx.ConnectTimeout):
+            kind = NotConnected
         return kind(f"no answer from {place}: {str(error) or type(error).__name__}{advice}")
 
     def _close_all(self) -> None:

@@ -61,7 +61,10 @@ class ResultUnavailable(WorkpullingError):
 
 
 class IdReused(WorkpullingError):
-    """The id is known with another payload."""
+    """Nothing was stored, because the id is that of another job.
+
+    That job has another payload, was cancelled or has failed, or has started and can no longer be replaced.
+    """
 
 
 class InvalidRequest(WorkpullingError):

@@ -13,7 +13,7 @@ from ._errors import InvalidRequest, JobCancelled, JobFailed, NotFound, ResultUn
 from ._job import log
 from ._operations import PAGE_JOBS, Flow, JobOptions, outcome_of
 from ._task_codec import TaskCodec
-from ._warning import EndedJobLog, WarningLog, warn_if_own_flow
+from ._warning import EndedJobLog, WarningLog
 
 END = object()
 """Follows the last outcome."""
@@ -47,6 +47,7 @@ class BatchRun(BulkSubmission):
             raise ValueError("window must be at least 1")
         if resume and batch is None:
             raise ValueError("resume needs the name of the batch")
+        flow.check_wait()  # not at the first read, or a job that never reads its map would succeed
         super().__init__(flow, payloads, uuid.uuid4().hex if batch is None else batch, options, type, task)
         self._window = window
         self._replaces = options.get("replace")
@@ -68,7 +69,6 @@ class BatchRun(BulkSubmission):
         """Returns the next outcome, or END. After an exception, another call continues."""
         if not self._begun:
             self._unread.detach()
-            warn_if_own_flow(self._flow.name)
             yield from self._begin()
             self._begun = True
         while True:
@@ -116,7 +116,7 @@ class BatchRun(BulkSubmission):
         if self._resumes and answer.get("state") == "confirmed":
             self._skipped += 1
         if not self._replaces:
-            self._ended_jobs.report(answer, entry.id, self.batch)
+            self._ended_jobs.report(entry.id, answer.get("state", ""), self.batch)
 
     def _begin(self) -> Steps[None]:
         """Decides whether the batch is resumed, and notes its cancellations."""

@@ -13,7 +13,7 @@ from typing import Any, Literal, TypedDict
 from urllib.parse import quote
 
 from . import _codec
-from ._connection import MAX_LONG_POLLS, Request, Response, SilentConnection, Steps
+from ._connection import MAX_LONG_POLLS, NotConnected, Request, Response, SilentConnection, Steps
 from ._errors import (
     RETRIED_STATUSES,
     InvalidRequest,
@@ -21,13 +21,14 @@ from ._errors import (
     JobFailed,
     NotFinished,
     NotFound,
+    Reject,
     ResultUnavailable,
     Unavailable,
     WorkpullingError,
     error_of,
 )
-from ._job import log
-from ._warning import EndedJobLog, WarningLog, warn_if_own_flow
+from ._job import log, running
+from ._warning import EndedJobLog, WarningLog
 
 # A connection to a lost node stays open and silent, while new ones may already reach a standby.
 REPEAT_SECONDS = 5
@@ -39,12 +40,18 @@ _LOOK_UPS_PER_SECOND = 250
 _WARNING_SECONDS = 10
 # A token that has just rotated, or a pod that has just started, is accepted a moment later.
 _UNAUTHORIZED_RETRIES = 4
+# With any other problem, the intake says that it has changed nothing. A proxy's answer has none.
+_UNDECIDED_PROBLEMS = (None, "unavailable", "internal")
 PAGE_JOBS = 1000
 DEFAULT_OUTBOX = "workpulling_outbox"
 _NOT_READ_YET = (
     "the flow does not know the job {}: its transaction is open or was rolled back, "
     "its row waits in the outbox, or it ended too long ago; "
     "check that `workpulling status` lists a source with the flow's name, which reads that table"
+)
+_WAIT_IN_JOB = (
+    "a job must not wait for jobs of its own flow {}, because the pool stops once all slots do so; "
+    "use task.batch(items, then=other.prepare(...)), or give the App or Client allow_wait_in_job=True"
 )
 
 State = Literal["stored", "confirmed", "cancelled", "dead-lettered", "dropped"]
@@ -184,12 +191,15 @@ class _Wait:
 
 
 class Flow:
-    def __init__(self, name: str, retry_for: float, outbox: str = DEFAULT_OUTBOX) -> None:
+    def __init__(
+        self, name: str, retry_for: float, outbox: str = DEFAULT_OUTBOX, allow_wait_in_job: bool = False
+    ) -> None:
         self.name = name
         self.outbox = outbox
         self.retry_for = retry_for
         self.next_replace_warning = 0.0
         self.ended_jobs = EndedJobLog(name)
+        self._allow_wait_in_job = allow_wait_in_job
         self._next_warning = 0.0
         self._job_warnings = WarningLog(name)
         self._long_polls = threading.Semaphore(MAX_LONG_POLLS)
@@ -209,10 +219,16 @@ class Flow:
 
     def send(self, request: Request, job_id: str | None = None, deadline: float | None = None) -> Steps[Response]:
         """Returns a successful response. It repeats the request until the deadline, or else for retry_for."""
+        response, _ = yield from self.exchange(request, job_id, deadline)
+        return response
+
+    def exchange(self, request: Request, job_id: str | None, deadline: float | None) -> Steps[tuple[Response, bool]]:
+        """Is send, but also returns whether an earlier try may have had its effect."""
         if deadline is None:
             deadline = time.monotonic() + self.retry_for
         tries = unauthorized = 0
         may_repeat = request.repeats
+        is_resent = False
         while True:
             tries += 1
             retry_after = 0.0
@@ -224,12 +240,14 @@ class Flow:
                         raise
                     # The producer may only be slow, so this repeat does not depend on retry_for.
                     may_repeat = False
+                    is_resent = True
                     response = yield request._replace(reconnect=True)
             except ConnectionError as failure:
                 error: WorkpullingError = Unavailable(str(failure), job_id=job_id)
+                is_resent |= not isinstance(failure, NotConnected)
             else:
                 if response.is_success:
-                    return response
+                    return response, is_resent
                 problem = _codec.decode_result(response.content, _codec.JSON)
                 self._job_warnings.report(problem)
                 error = error_of(response.status_code, problem, job_id)
@@ -239,6 +257,7 @@ class Flow:
                 ):
                     raise error
                 retry_after = _retry_after(response)
+                is_resent |= error.problem in _UNDECIDED_PROBLEMS
             pause, left = self.pause(tries, error, retry_after), _seconds_left(deadline)
             # A request that its own deadline cuts off would only hide this error.
             if left <= (retry_after if request.deadline is None else pause):
@@ -317,8 +336,29 @@ class Flow:
         response = yield from self._poll(id, "", _Wait(None), seconds)
         return bool(response.json()["state"] != "stored")
 
+    def _forbids_wait(self) -> bool:
+        job = running.get()
+        is_in_own_job = job is not None and job.flow == self.name and not job._ended
+        return is_in_own_job and not self._allow_wait_in_job
+
+    def check_wait(self) -> None:
+        """Rejects the calling job if it is of this flow. A retry would submit its children again, and fail again."""
+        if self._forbids_wait():
+            raise Reject(_WAIT_IN_JOB.format(self.name))
+
+    def _check_wait_for(self, id: str, timeout: float | None) -> Steps[None]:
+        """Is check_wait, but allows a call that returns at once."""
+        if timeout == 0 or not self._forbids_wait():
+            return
+        try:
+            has_ended = (yield from self.status(id)).state != "stored"
+        except NotFound:
+            has_ended = not self._is_from_outbox(id)
+        if not has_ended:
+            self.check_wait()
+
     def wait(self, id: str, timeout: float | None) -> Steps[JobStatus]:
-        warn_if_own_flow(self.name)
+        yield from self._check_wait_for(id, timeout)
         wait = _Wait(timeout)
         while (status := JobStatus._of((yield from self._poll_until_known(id, "", wait)).json())).state == "stored":
             self._job_warnings.report(status.details)
@@ -329,7 +369,7 @@ class Flow:
         return status
 
     def result(self, id: str, timeout: float | None) -> Steps[Any]:
-        warn_if_own_flow(self.name)
+        yield from self._check_wait_for(id, timeout)
         wait = _Wait(timeout)
         while True:
             try:

@@ -8,22 +8,20 @@ import re
 import time
 import uuid
 from collections.abc import Iterator, Mapping
-from typing import Any, Unpack
+from typing import Any, NamedTuple, Unpack
 from urllib.parse import quote
 
 from . import _codec
 from ._connection import Request, Steps
 from ._errors import IdReused, InvalidRequest, WorkpullingError
-from ._job import log
+from ._job import log, running
 from ._limits import Duration, checked_seconds
 from ._operations import Flow, JobOptions, checked_text, job_path, option_headers
 from ._tracing import trace_headers
+from ._warning import UNSUCCESSFUL_STATES, describe_ended_job
 
 _WARNING_SECONDS = 60
-_UNIQUE_ADVICE = (
-    "to run a task after the last of several changes, use the option unique instead of id and replace, "
-    "or coalesce if the flow's producer is older than 0.7.0"
-)
+_UNIQUE_ADVICE = "to run a task after the last of several changes, use the option unique instead of id and replace"
 _FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
 """Matches the start of the full id of a job that an SDK has submitted, by itself or as a member of a batch."""
 _FULL_ID_ADVICE = (
@@ -44,6 +42,16 @@ _IDS_PER_PERIOD = 3
 _SIGNS_OF_AN_ATTEMPT = ("attempts", "history", "lastFailure", "worker", "progress")
 # A job whose first start is near has a nextTry too, at about its notBefore. A handler's delay is at least a second.
 _SAME_START = datetime.timedelta(seconds=0.5)
+
+
+class _Receipt(NamedTuple):
+    """The intake's answer to a submission."""
+
+    id: str
+    state: str
+    is_new: bool
+    is_resent: bool
+    """An earlier request of the same call may have stored the job."""
 
 
 def submit(
@@ -77,10 +85,37 @@ def submit(
     if coalesce is not None:
         return (yield from _coalesce(flow, request, checked_seconds("coalesce", coalesce)))
     key = _new_id() if id is None else checked_text("id", str(id))
-    answer = yield from (_replace if options.get("replace") else _store)(flow, request, key)
-    if id is not None and not options.get("replace"):
-        flow.ended_jobs.report(answer, key, batch)
-    return str(answer["id"])
+    receipt = yield from (_replace if options.get("replace") else _store)(flow, request, key)
+    if id is not None and not receipt.is_new:
+        is_repeat_expected = receipt.is_resent or batch is not None or _caller_has_run_before()
+        if is_repeat_expected:
+            flow.ended_jobs.report(key, receipt.state, batch)
+        else:
+            yield from _check_repeat(flow, request, key, receipt)
+    return receipt.id
+
+
+def _caller_has_run_before() -> bool:
+    """Reports whether the calling job may have made the submission in an earlier run, and must be able to go on."""
+    job = running.get()
+    return job is not None and (job.attempt > 1 or job.headers.get("ce-workpullingredelivered") == "true")
+
+
+def _check_repeat(flow: Flow, request: Request, key: str, receipt: _Receipt) -> Steps[None]:
+    """Raises IdReused if a call that has stored nothing does not lead to the run that it asks for."""
+    if receipt.state in UNSUCCESSFUL_STATES:
+        raise IdReused(describe_ended_job(key, receipt.state), problem="id-reused", job_id=key)
+    if not request.options.get("replace"):
+        return
+    cause = "it has ended"
+    if receipt.state == "stored":  # an equal job that waits needs no replacement
+        look_up = Request("GET", job_path(receipt.id), deadline=request.deadline)
+        job = (yield from flow.send(look_up, key, request.deadline)).json()
+        if job["state"] == "stored":
+            if not job.get("worker"):
+                return
+            cause = "a worker has it"
+    raise IdReused(f"job {key!r} was not replaced, because {cause}; {_UNIQUE_ADVICE}", problem="id-reused", job_id=key)
 
 
 def submit_final_step(flow: Flow, payload: tuple[bytes, str], type: str, batch: str, options: JobOptions) -> Steps[str]:
@@ -92,8 +127,7 @@ def submit_final_step(flow: Flow, payload: tuple[bytes, str], type: str, batch: 
         "Workpulling-After": quote(batch, safe=""),
         "Workpulling-Cancellations": "0",
     }
-    answer = yield from _store(flow, Request("POST", "jobs", headers, body, options=options), _new_id())
-    return str(answer["id"])
+    return (yield from _store(flow, Request("POST", "jobs", headers, body, options=options), _new_id())).id
 
 
 def _check_unique_options(options: Mapping[str, object]) -> None:
@@ -109,11 +143,12 @@ def _new_id() -> str:
     return f"{milliseconds:012x}7{uuid.uuid4().hex[13:]}"
 
 
-def _store(flow: Flow, request: Request, key: str) -> Steps[Any]:
-    """Returns the intake's answer."""
+def _store(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
     request = request._replace(headers={**request.headers, "Idempotency-Key": key, **trace_headers()}, repeats=True)
     with explaining_old_producer(flow):
-        return (yield from flow.send(request, key, request.deadline)).json()
+        response, is_resent = yield from flow.exchange(request, key, request.deadline)
+    answer = response.json()
+    return _Receipt(answer["id"], answer.get("state", ""), answer.get("new", False), is_resent)
 
 
 @contextlib.contextmanager
@@ -129,23 +164,16 @@ def explaining_old_producer(flow: Flow) -> Iterator[None]:
         raise InvalidRequest(advice, problem=error.problem, job_id=error.job_id) from None
 
 
-def _replace(flow: Flow, request: Request, key: str) -> Steps[Any]:
+def _replace(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
     try:
-        answer = yield from _store(flow, request, key)
+        receipt = yield from _store(flow, request, key)
     except IdReused as error:
         raise IdReused(f"{error}; {_UNIQUE_ADVICE}", problem=error.problem, job_id=key) from None
-    if answer.get("state") == "confirmed" and not answer.get("new"):
-        _warn_not_replaced(flow, f"replace stored nothing, because job {key!r} has succeeded; {_UNIQUE_ADVICE}")
-    elif _FULL_ID.match(key):
-        stored = answer["id"]
-        _warn_not_replaced(flow, f"replace got a full id, and stored the separate job {stored!r}; {_FULL_ID_ADVICE}")
-    return answer
-
-
-def _warn_not_replaced(flow: Flow, text: str) -> None:
-    if time.monotonic() >= flow.next_replace_warning:
+    if receipt.is_new and _FULL_ID.match(key) and time.monotonic() >= flow.next_replace_warning:
         flow.next_replace_warning = time.monotonic() + _WARNING_SECONDS
+        text = f"replace got a full id, and stored the separate job {receipt.id!r}; {_FULL_ID_ADVICE}"
         log.warning("flow %s: %s", flow.name, text)
+    return receipt
 
 
 def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:
@@ -160,8 +188,8 @@ def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:
     for index in range(1, _IDS_PER_PERIOD + 1):
         key = f"coalesce-{digest}-{index}"
         with contextlib.suppress(IdReused):  # an equal dict in another order
-            if (answer := (yield from _store(flow, request, key))).get("new"):
-                return str(answer["id"])
+            if (receipt := (yield from _store(flow, request, key))).is_new:
+                return receipt.id
         try:
             look_up = Request("GET", f"{job_path(key)}?by=key", deadline=request.deadline)
             job = (yield from flow.send(look_up, deadline=0)).json()
@@ -169,7 +197,7 @@ def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:
             break
         if _awaits_first_attempt(job):
             return str(job["id"])
-    return str((yield from _store(flow, request, _new_id()))["id"])
+    return (yield from _store(flow, request, _new_id())).id
 
 
 def _awaits_first_attempt(job: dict[str, Any]) -> bool:

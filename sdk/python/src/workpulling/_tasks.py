@@ -318,14 +318,16 @@ class App(_Service):
         around: Around | None = None,
         retry_for: float = 120,
         outbox: str = DEFAULT_OUTBOX,
+        allow_wait_in_job: bool = False,
         **location: Unpack[Location],
     ) -> None:
         super().__init__(startup)
         if sys._getframe(1).f_globals.get("__name__") == "__main__":
             make_importable()
-        self.client = Client(flow, retry_for=retry_for, outbox=outbox, **location)
+        options: dict[str, Any] = {"retry_for": retry_for, "outbox": outbox, "allow_wait_in_job": allow_wait_in_job}
+        self.client = Client(flow, **options, **location)
         """The flow's client, for example to close a batch."""
-        self._new_async_client = functools.partial(AsyncClient, flow, retry_for=retry_for, outbox=outbox, **location)
+        self._new_async_client = functools.partial(AsyncClient, flow, **options, **location)
         self._of_thread = threading.local()
         self._around = around
         self._routes: dict[str, Route] = {}

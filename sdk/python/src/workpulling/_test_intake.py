@@ -73,7 +73,7 @@ class StoredJob:
         status = {"id": self.id, "type": self.type, "state": self.state, "phase": self.phase, "attempts": self.failures}
         if self.answer and self.answer.error:
             status["error" if self.state == "confirmed" else "reason"] = summary(self.answer.error)
-        return status | {"key": self.options.get("key")}
+        return status | {"key": self.options.get("key"), "worker": "test" if self.running else None}
 
 
 class MemoryIntake:

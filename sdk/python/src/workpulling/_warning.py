@@ -1,31 +1,19 @@
-"""Warns that the caller's jobs keep failing or do not run, or that its wait can stop a pool."""
+"""Warns that the caller's jobs keep failing or do not run."""
 
 import collections
 import threading
 import time
-from collections.abc import Mapping
 
-from ._connection import interceptors
-from ._job import log, running
+from ._job import log
 
 _REPEAT_SECONDS = 300
 _REMEMBERED_BATCHES = 100
 
-_flows_with_waiting_jobs: set[str] = set()
+UNSUCCESSFUL_STATES = ("cancelled", "dead-lettered", "dropped")
 
 
-def warn_if_own_flow(flow: str) -> None:
-    """Takes the flow that the caller is about to wait for. It warns once in a process, and not in a test's capture."""
-    job = running.get()
-    if job is None or job.flow != flow or flow in _flows_with_waiting_jobs or interceptors:
-        return
-    _flows_with_waiting_jobs.add(flow)
-    log.warning(
-        "flow %s: job %r waits for jobs of its own flow, and holds a slot meanwhile; if all slots do so, "
-        "the pool stops. Use task.batch(items, then=other.prepare(...)) instead",
-        flow,
-        job.id,
-    )
+def describe_ended_job(id: str, state: str) -> str:
+    return f"job {id!r} does not run, because its id is that of a {state} job; to run it, pass replace=True"
 
 
 class WarningLog:
@@ -54,25 +42,18 @@ class WarningLog:
 
 
 class EndedJobLog:
-    """Warns of submissions that run nothing, because their id is that of a cancelled or dead job."""
+    """Warns of repeats that run nothing but must not raise, such as those of a batch's cancelled members."""
 
     def __init__(self, flow: str) -> None:
         self._flow = flow
         self._batches: collections.deque[str] = collections.deque(maxlen=_REMEMBERED_BATCHES)
 
-    def report(self, answer: Mapping[str, object], id: str, batch: str | None) -> None:
-        """Takes the intake's answer about one job. It warns once for a batch."""
-        state = answer.get("state")
-        if answer.get("new") or state not in ("cancelled", "dead-lettered", "dropped") or batch in self._batches:
+    def report(self, id: str, state: str, batch: str | None) -> None:
+        """Takes the state that the intake has answered. It warns once for a batch."""
+        if state not in UNSUCCESSFUL_STATES or batch in self._batches:
             return
         others = ""
         if batch is not None:
             self._batches.append(batch)
             others = f". Further such jobs of batch {batch} are not logged"
-        log.warning(
-            "flow %s: job %r does not run, because its id is that of a %s job; to run it, pass replace=True%s",
-            self._flow,
-            id,
-            state,
-            others,
-        )
+        log.warning("flow %s: %s%s", self._flow, describe_ended_job(id, state), others)

@@ -1,0 +1,123 @@
+"""A single submission leads to a run or raises."""
+
+import json
+import socket
+import time
+
+import pytest
+from test_client import intake
+
+from workpulling import App, Client, Delay, IdReused, current_job
+from workpulling.testing import capture, run_job
+
+
+def repeat_of(state):
+    return 200, {}, json.dumps({"id": "a", "new": False, "state": state})
+
+
+def problem(status, name):
+    return status, {}, json.dumps({"type": f"https://workpulling.dev/problems/{name}"})
+
+
+def status(state, worker=None):
+    return 200, {}, json.dumps({"id": "a", "state": state, "attempts": 0, "worker": worker})
+
+
+@pytest.fixture(autouse=True)
+def no_pauses(monkeypatch):
+    monkeypatch.setattr(time, "sleep", lambda _: None)
+
+
+@pytest.mark.parametrize(
+    ("options", "answers", "error"),
+    [
+        ({}, [repeat_of("stored")], None),
+        ({}, [repeat_of("confirmed")], None),
+        ({}, [repeat_of("cancelled")], "that of a cancelled job; to run it, pass replace=True"),
+        ({}, [repeat_of("dead-lettered")], "replace=True"),
+        ({}, [repeat_of("dropped")], "replace=True"),
+        ({"replace": True}, [repeat_of("confirmed")], "not replaced, because it has ended; .* unique"),
+        ({"replace": True}, [repeat_of("stored"), status("stored", "w")], "a worker has it"),
+        ({"replace": True}, [repeat_of("stored"), status("confirmed", "w")], "it has ended"),
+        ({"replace": True}, [repeat_of("stored"), status("stored")], None),
+        ({"batch": "b"}, [repeat_of("cancelled")], None),
+        ({"batch": "b", "replace": True}, [repeat_of("confirmed")], None),
+        # The first request may have stored the job.
+        ({}, [None, repeat_of("dead-lettered")], None),
+        ({}, [problem(503, "unavailable"), repeat_of("dead-lettered")], None),
+        ({"replace": True}, [(502, {}, "<html>"), repeat_of("confirmed")], None),
+        # It has not.
+        ({}, [problem(429, "no-credit"), repeat_of("cancelled")], "replace=True"),
+        ({}, [problem(503, "no-active-producer"), repeat_of("cancelled")], "replace=True"),
+    ],
+)
+def test_a_repeat_raises_if_nothing_will_run(options, answers, error):
+    with intake(*answers) as server:
+        client = Client("f", url=server.url)
+        if error is None:
+            assert client.submit(1, id="a", **options).id == "a"
+        else:
+            with pytest.raises(IdReused, match=error):
+                client.submit(1, id="a", **options)
+    assert not server.answers
+
+
+def test_a_refused_connection_is_no_resend(monkeypatch):
+    with intake(repeat_of("cancelled")) as server:
+        client = Client("f", url=server.url)
+        connect = socket.socket.connect
+
+        def refuse_once(*_):
+            monkeypatch.setattr(socket.socket, "connect", connect)
+            raise ConnectionRefusedError
+
+        monkeypatch.setattr(socket.socket, "connect", refuse_once)
+        with pytest.raises(IdReused):
+            client.submit(1, id="a")
+    assert socket.socket.connect is connect
+
+
+def test_cancelled_members_warn_once_for_their_batch(caplog):
+    with intake(*[repeat_of("cancelled")] * 3) as server:
+        client = Client("f", url=server.url)
+        for id in "abc":
+            client.submit(1, id=id, batch="b")
+    assert caplog.text.count("replace=True") == 1
+
+
+app = App("shop")
+
+
+@app.task
+def remind(again: bool = False) -> None:
+    if again:
+        remind.options(id=current_job().id, replace=True).submit(True)
+
+
+@app.task
+def parent() -> None:
+    remind.options(id="child").submit().cancel()
+    if current_job().checkpoint is None:
+        current_job().save_checkpoint(1)
+        raise Delay()
+
+
+def test_a_capture_raises_as_a_flow_does():
+    with capture(app) as jobs:
+        remind.options(id="a").submit().cancel()
+        with pytest.raises(IdReused, match="cancelled"):
+            remind.options(id="a").submit()
+        remind.options(id="a", replace=True).submit().result()
+        with pytest.raises(IdReused, match="has ended"):
+            remind.options(id="a", replace=True).submit()
+        remind.options(id="b").submit(True)
+        with pytest.raises(IdReused, match="a worker has it"):
+            jobs.run()
+
+
+def test_a_job_that_has_run_before_goes_on():
+    with capture(app) as jobs:
+        parent.submit()
+        assert [jobs.submitted[0].run().state for _ in range(2)] == ["delayed", "confirmed"]
+        assert isinstance(run_job(parent, {}, checkpoint=1).error, IdReused)
+        assert run_job(parent, {}, checkpoint=1, attempt=2).state == "confirmed"
