@@ -19,7 +19,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 import pydantic
 import pytest
 
-from workpulling import App, Client, InvalidRequest, Job, Reject, ResultUnavailable, worker
+from workpulling import App, Client, InvalidRequest, Job, Reject, ResultUnavailable, current_job, worker
 from workpulling.testing import capture, run_job
 
 EMPTY = object()
@@ -398,7 +398,7 @@ def test_a_payload_keeps_a_path_and_a_byte_order_mark(tmp_path):
     ("annotation", "value"),
     [
         (EMPTY, {1: "a"}),
-        (EMPTY, [NOON]),
+        (EMPTY, [Parcel(NOON, "a", note={1: "a"})]),
         (Login, Login(token="hunter2")),
         (Login, {"token": pydantic.SecretStr("hunter2")}),
         (Customer, Member()),
@@ -420,10 +420,40 @@ def test_a_result_that_would_change_is_omitted_every_time(annotation, value):
         (list[Booking], [{"at": NOON}], [Booking(at=NOON)]),
         (decimal.Decimal, "0.10", decimal.Decimal("0.10")),
         (dict[int, str], {"1": "a"}, {1: "a"}),
+        (dict, {"at": NOON, "sum": decimal.Decimal("0.10")}, {"at": NOON.isoformat(), "sum": "0.10"}),
+        (
+            EMPTY,
+            [Order(Number=1), Parcel(NOON, "a")],
+            [{"Number": 1}, {"sent": NOON.isoformat(), "label": "a", "note": None}],
+        ),
     ],
 )
-def test_a_result_is_converted_to_its_annotation(annotation, value, want):
+def test_a_result_arrives_as_its_annotation_or_in_its_json_form(annotation, value, want):
     assert run_job(returning(annotation, value), {}).result == want
+
+
+def test_an_omitted_result_names_the_change_and_the_remedy():
+    error = run_job(returning(EMPTY, {"sums": {17: 1}}), {}).error
+    assert str(error) == "result.sums would arrive with other keys; annotate the task with the type that it returns"
+
+
+@pytest.mark.parametrize(
+    ("value", "fault"),
+    [
+        ({"done": {1: True}}, "checkpoint.done would arrive with other keys"),
+        (Login(token="hunter2"), "the SecretStr at checkpoint.token"),
+    ],
+)
+def test_a_checkpoint_that_would_change_is_not_saved(value, fault):
+    def handler(_):
+        current_job().save_checkpoint((1, NOON))
+        current_job().save_checkpoint(value)
+
+    outcome = run_job(worker(handler), 1)
+    assert (outcome.state, outcome.checkpoint) == ("failed", [1, NOON.isoformat()])
+    assert re.search(fault, str(outcome.error))
+    with pytest.raises(TypeError, match=fault):
+        run_job(worker(handler), 1, checkpoint=value)
 
 
 def test_a_result_leaves_out_what_its_model_hides():

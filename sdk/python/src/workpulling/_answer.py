@@ -57,7 +57,8 @@ def answer_of(job: Job, value: object, dump: Dump | None, attempts: int | None) 
             faults = list(_codec.unwritable(value, "result"))
             undone = [fault for fault in faults if _is_undone(fault[0])]
             text = next((text for _, text in undone or faults), f"the {type(value).__name__} at result")
-            value = TypeError(f"JSON cannot hold {text}")
+            explains_itself = isinstance(error, _codec.ValueChanged) and not undone
+            value = TypeError(str(error) if explains_itself else f"JSON cannot hold {text}")
             value.__cause__ = error
             if job.flow is not None and not undone:  # a sidecar that names no flow would store an empty result
                 log.warning("job %r is confirmed without its result: %s", job.id, value)

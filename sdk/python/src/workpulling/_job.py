@@ -18,6 +18,7 @@ from ._errors import Cancelled
 from ._httpx import httpx
 from ._job_log import JobLog
 from ._sidecar import ask_sidecar
+from ._values import encode_checkpoint
 
 log = logging.getLogger("workpulling")
 
@@ -116,11 +117,13 @@ class Job:
     def save_checkpoint(self, value: object) -> bool:
         """Stores a JSON value for the next attempt, and returns whether it is durable. Raises Cancelled.
 
+        It raises TypeError for a value that would lose data or get other keys, such as a dict with int keys.
+
         While the queue is away it returns False without waiting, and the worker stores the newest value later.
 
         Only the first call of an outage waits, for about 2 s.
         """
-        body = to_json(value)
+        body = encode_checkpoint(value)
         notice = self._send("PUT", _SAVE_ROUTE, body)  # empty if the checkpoint is durable
         if notice is not None:
             self.checkpoint = json.loads(body)

@@ -21,7 +21,7 @@ from ._scopes import current_flask_app
 from ._tasks import App, Task
 from ._test_intake import MemoryIntake, StoredJob
 from ._test_loop import on_this_thread, on_thread_of_async_test, on_worker_thread, run_to_end
-from ._values import encode_payload
+from ._values import encode_checkpoint, encode_payload
 from ._worker import Worker, _Service
 
 __all__ = ["Capture", "CapturedJob", "Outcome", "Progress", "arun_job", "capture", "run_job"]
@@ -76,6 +76,7 @@ class _RecordedJob(Job):
                 "content-type": stored.content_type,
                 "ce-workpullingmessageid": quote(options.get("id", stored.id)),
                 "ce-workpullingattempt": str(options.get("attempt", stored.failures + 1)),
+                "ce-workpullingredelivered": "false" if stored.answer is None else "true",
                 "ce-workpullingsequence": str(stored.sequence),
                 "workpulling-key": quote(options.get("key", str(stored.options.get("key", "")))),
                 "x-workpulling-flow": options.get("flow", stored.flow),
@@ -84,7 +85,7 @@ class _RecordedJob(Job):
             | {name: stored.headers[name] for name in ("traceparent", "tracestate") if name in stored.headers}
             | ({"ce-workpullingafter": after} if (after := stored.headers.get("Workpulling-After")) else {})
         )
-        self.checkpoint = json.loads(_codec.to_json(options.get("checkpoint")))
+        self.checkpoint = json.loads(encode_checkpoint(options.get("checkpoint")))
         self.last_attempt = options.get("last_attempt", False)
         self.reports: list[Progress] = []
         self._cancelled = options.get("cancelled", False)
