@@ -244,7 +244,7 @@ type RabbitMQSourceSpec struct {
 
 	// repeatedIDs is the policy for a message with the same id, body and attributes as an
 	// earlier one in the flow's deduplication window. Skip acknowledges and counts it. Run
-	// creates another job, so a redelivery can also run twice. Absent means Skip.
+	// creates another job, so a redelivery can also run twice. Absent means Run.
 	//
 	// +optional
 	RepeatedIDs RepeatedIDPolicy `json:"repeatedIDs,omitempty"`

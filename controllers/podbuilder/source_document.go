@@ -29,7 +29,7 @@ func SourceDocument(source *v1alpha1.JobSource) runtimeconfig.Source {
 		doc.SQS = &runtimeconfig.SQSSource{QueueURL: spec.SQS.QueueURL, Region: spec.SQS.Region, Endpoint: spec.SQS.Endpoint}
 	case v1alpha1.SourceRabbitMQ:
 		doc.RabbitMQ = &runtimeconfig.RabbitMQSource{
-			URL: spec.RabbitMQ.URL, Queue: spec.RabbitMQ.Queue, RunRepeatedIDs: spec.RabbitMQ.RepeatedIDs == v1alpha1.RepeatedIDsRun,
+			URL: spec.RabbitMQ.URL, Queue: spec.RabbitMQ.Queue, RunRepeatedIDs: spec.RabbitMQ.RepeatedIDs != v1alpha1.RepeatedIDsSkip,
 		}
 	case v1alpha1.SourceJetStream:
 		doc.JetStream = &runtimeconfig.JetStreamSource{

@@ -274,7 +274,7 @@ spec:
                       same id, body and attributes as an earlier one in the flow's
                       deduplication window. Skip acknowledges and counts it. Run creates
                       another job, so a redelivery can also run twice. Absent means
-                      Skip.
+                      Run.
                     enum:
                     - Skip
                     - Run

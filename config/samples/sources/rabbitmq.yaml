@@ -9,7 +9,6 @@ spec:
   flow: documents
   rabbitMQ:
     queue: documents
-    repeatedIDs: Run
   readAhead:
     maxJobs: 1000
   credentialsSecretRef:
