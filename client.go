@@ -41,6 +41,8 @@ type ClientOptions struct {
 	// It misses confirmations while the client is disconnected, or if it is 4,096 behind and blocks for a second. To be
 	// certain, use Lookup, or submit the job again and check for AlreadyConfirmed.
 	OnConfirmed func(id string, sequence int64)
+	// AllowWaitInJob lets the flow's own tasks wait for results. The pool stops once all its slots do so.
+	AllowWaitInJob bool
 	// Logger receives connection events and Submit's warning. The zero value discards the events, and warns through log/slog.
 	Logger logr.Logger
 	// TracerProvider records submissions; nil for none. See ProducerOptions.
@@ -112,7 +114,7 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 		CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnConfirmed: onConfirmed,
 	})
-	c.jobClient = jobClient{jobs: jobs.Dial(peer), ownWait: &ownWaitWarning{flow: flow, log: options.Logger}}
+	c.jobClient = jobClient{jobs: jobs.Dial(peer), flow: flow, allowWaitInJob: options.AllowWaitInJob}
 	c.submitter = submitter{
 		to: c.endpoint, unique: c.jobs, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, flow), life: c.life, log: options.Logger,

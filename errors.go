@@ -21,6 +21,7 @@ var (
 	// goes on. It comes with ErrUnavailable, for whom submitting again is all that counts.
 	ErrQueueFull = errors.New("workpulling: the queue is full")
 	// ErrConflict: another job is stored under this ID. Nothing was stored, and a repeat cannot help.
+	// A [Task] also returns it if the job with its ID will not run.
 	ErrConflict = errors.New("workpulling: another job has this ID")
 	// ErrInvalid: the job breaks a limit. Nothing was stored, and a repeat cannot help.
 	ErrInvalid = errors.New("workpulling: invalid job")

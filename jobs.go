@@ -23,9 +23,11 @@ var ErrCannotForce = errors.New("workpulling: nothing was cancelled")
 // errors that each method names, all can return ErrUnavailable, ErrUnsupported, ErrInvalid and, in a
 // Client, ErrForbidden. Those that take an ID can return ErrUnknown.
 type jobClient struct {
-	jobs    jobs.Client
-	life    *lifecycle // nil in a Client
-	ownWait *ownWaitWarning
+	jobs jobs.Client
+	life *lifecycle // nil in a Client
+	flow string
+	// allowWaitInJob lets the tasks of flow call WaitResult.
+	allowWaitInJob bool
 }
 
 // Capabilities returns the optional features of the producer and its queue, such as "scheduling".
@@ -112,13 +114,32 @@ func (c jobClient) Result(ctx context.Context, id string) (Output, error) {
 
 // WaitResult is Result, but waits for an unfinished job until ctx ends or the producer stops. Both
 // are ErrUnavailable, after which the call can be repeated. If ctx has ended, the error also matches ctx.Err().
+//
+// In a task of the same flow, it does not wait without the option AllowWaitInJob. For an unfinished
+// job, it returns an error of [Reject] instead.
 func (c jobClient) WaitResult(ctx context.Context, id string) (Output, error) {
-	c.ownWait.check(ctx)
+	if c.forbidsWait(ctx) {
+		output, err := c.Result(ctx, id)
+		mayBeInOutbox := errors.Is(err, ErrUnknown) && outboxJobID.MatchString(id)
+		if errors.Is(err, ErrNotFinished) || mayBeInOutbox {
+			return Output{}, errWaitInJob
+		}
+		return output, err
+	}
 	for {
 		if output, err := c.result(ctx, id, jobs.MaxWait); !errors.Is(err, ErrNotFinished) {
 			return output, err
 		}
 	}
+}
+
+// errWaitInJob rejects the task, because a retry would submit its children again, and fail again.
+var errWaitInJob = Reject(errors.New("workpulling: a task must not wait for jobs of its own flow, because the pool stops once all slots do so; " +
+	"use Task.Batch with a final step, or set the client's option AllowWaitInJob"))
+
+func (c jobClient) forbidsWait(ctx context.Context) bool {
+	job := CurrentJob(ctx)
+	return job.ID != "" && job.Flow == c.flow && !c.allowWaitInJob
 }
 
 func (c jobClient) result(ctx context.Context, id string, wait time.Duration) (Output, error) {

@@ -95,6 +95,8 @@ type ProducerOptions struct {
 	// History keeps the logs and inputs of jobs.
 	History HistoryOptions
 
+	// AllowWaitInJob is as in ClientOptions.
+	AllowWaitInJob bool
 	// Logger receives failures and Submit's warning. The zero value discards the failures, and warns through log/slog.
 	Logger logr.Logger
 	// TracerProvider records submissions, dead letters and lost attempts; nil for none. Its span
@@ -156,7 +158,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	server := p.jobServer(jobs.AsAdministrator("the producer's program"))
 	server.InProcess = true
 	loadTimeout := 2 * p.life.timeout() // once for the call of Run, and once for the load
-	p.jobClient = jobClient{server.Client(loadTimeout), p.life, &ownWaitWarning{flow: options.Flow, log: options.Logger}}
+	p.jobClient = jobClient{jobs: server.Client(loadTimeout), life: p.life, flow: options.Flow, allowWaitInJob: options.AllowWaitInJob}
 	p.submitter = submitter{
 		to: p.endpoint, unique: p.jobs, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life, log: options.Logger,

@@ -135,7 +135,9 @@ func TestTasksInServeAndInAWorker(t *testing.T) {
 				return struct{}{}, nil
 			}
 			long := NewTask("long", block)
-			limited := NewTask("limited", block, TaskOptions{Attempts: 1, Timeout: time.Millisecond})
+			limited := NewTask("limited", func(ctx context.Context, _ string) (struct{}, error) {
+				return block(ctx, "not UTF-8: \xff")
+			}, TaskOptions{Attempts: 1, Timeout: time.Millisecond})
 			ctx := t.Context()
 			p := newTestProducer(t)
 			work(t, p, Tasks(resume, long, limited), time.Hour)
@@ -158,7 +160,7 @@ func TestTasksInServeAndInAWorker(t *testing.T) {
 			_, err = handle.Result(ctx)
 			wantError(t, err, nil) // a success counts after a cancellation
 
-			handle, err = limited.Submit(ctx, p, "\xff")
+			handle, err = limited.Submit(ctx, p, "step")
 			wantError(t, err, nil)
 			wantError(t, <-causes, context.DeadlineExceeded)
 			_, err = handle.Result(ctx)

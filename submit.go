@@ -24,6 +24,7 @@ type Receipt struct {
 	Sequence int64
 	Verdict  Verdict
 	receipt  *endpoint.Receipt // to be acknowledged, or nil
+	resent   bool              // the verdict may be about the job that this call has stored
 }
 
 // Acknowledge says that the submitter has written down that the job is stored. It is needed once for each receipt with
@@ -121,6 +122,7 @@ func (p *Pending) Answered(answer endpoint.Answer) (acknowledge bool) {
 	default:
 		p.receipt = Receipt{ID: r.MessageID, Sequence: r.StoreSeq, Verdict: verdicts[r.Verdict]}
 		if r.Verdict == protocol.AlreadyDeadLettered {
+			p.receipt.resent = r.Resent
 			p.warnNotRun()
 		}
 		if !acknowledge {

@@ -3,7 +3,6 @@ package workpulling
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,9 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/propagation"
-
-	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -81,9 +77,9 @@ func (t Task[In, Out]) WithID(id string) Task[In, Out] {
 	return t
 }
 
-// Job returns the job that Submit would store, for [RunJob], SubmitBatch or Replace.
+// Job returns the job that Submit would store, for [RunJob] or SubmitBatch.
 func (t Task[In, Out]) Job(in In, options ...JobOptions) (Job, error) {
-	payload, err := json.Marshal(in)
+	payload, err := encodeInput(in)
 	if err != nil {
 		return Job{}, fmt.Errorf("%w: the input of task %q: %w", ErrInvalid, t.name, err)
 	}
@@ -109,66 +105,6 @@ func newJobID(now time.Time) string {
 		milliseconds /= 32
 	}
 	return string(id)
-}
-
-// Submitter is a *Client, a *Producer, the result of [InTx], or a test's replacement for them.
-type Submitter interface {
-	Submit(ctx context.Context, job Job) (Receipt, error)
-	WaitResult(ctx context.Context, id string) (Output, error)
-}
-
-// Submit stores a job that continues the trace of ctx. Its errors are those of Client.Submit. After
-// ErrUnavailable, repeat it with WithID(handle.ID), so that the job is stored only once. Repeat a Unique call as it is.
-func (t Task[In, Out]) Submit(ctx context.Context, to Submitter, in In, options ...JobOptions) (Handle[Out], error) {
-	job, err := t.Job(in, options...)
-	if err != nil {
-		return Handle[Out]{Client: to}, err
-	}
-	propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(job.Headers))
-	if _, inTx := to.(txSubmitter); inTx {
-		job.ID = t.id // an outbox makes its own default
-	}
-	receipt, err := to.Submit(ctx, job)
-	merged := job.Options.Unique && receipt.ID != ""
-	if merged || outboxJobID.MatchString(receipt.ID) {
-		job.ID = receipt.ID
-	}
-	return Handle[Out]{ID: job.ID, Client: to}, err
-}
-
-// Handle refers to a task's job. You can also make one from the ID of an earlier job.
-type Handle[Out any] struct {
-	ID     string
-	Client Submitter
-}
-
-// Result waits for the job and returns its result. The errors are those of Client.WaitResult, which it
-// repeats after ErrUnavailable for at least two minutes. A result that does not fit Out is ErrNoResult.
-//
-// For a job from [InTx], it waits until ctx ends, also while the flow is down or does not know the job, as after a rollback.
-func (h Handle[Out]) Result(ctx context.Context) (out Out, err error) {
-	if outboxJobID.MatchString(h.ID) {
-		output, err := awaitOutboxJob(ctx, h.Client, h.ID)
-		if err != nil {
-			return out, err
-		}
-		return decodeResult[Out](output)
-	}
-	for retries := 120; ; retries-- {
-		output, err := h.Client.WaitResult(ctx, h.ID)
-		if err == nil {
-			return decodeResult[Out](output)
-		}
-		if !errors.Is(err, ErrUnavailable) || retries == 0 {
-			return out, err
-		}
-		if !backoff.Sleep(ctx, time.Second) {
-			if !errors.Is(err, ctx.Err()) {
-				err = fmt.Errorf("%w: %w", err, ctx.Err())
-			}
-			return out, err
-		}
-	}
 }
 
 // AnyTask is a [Task] with any input and result.
@@ -219,8 +155,8 @@ func (t Task[In, Out]) handle(ctx context.Context, d Delivery) error {
 	if t.limits.MaxAttempts > 0 && d.Attempt >= int(t.limits.MaxAttempts) {
 		d.LastAttempt = true
 	}
-	if started, ok := ctx.Value(startedTaskKey{}).(*startedTask); ok {
-		started.CompareAndSwap(nil, &d)
+	if call, ok := ctx.Value(handlerCallKey{}).(*handlerCall); ok {
+		call.startedTask.CompareAndSwap(nil, &d)
 	}
 	in, err := t.decodeInput(ctx, d.Payload)
 	if err != nil {
@@ -236,10 +172,14 @@ func (t Task[In, Out]) handle(ctx context.Context, d Delivery) error {
 
 type deliveryKey struct{}
 
-// startedTask shows a task's delivery to the code that wraps Tasks, whose context is the parent of the task's.
-type startedTask = atomic.Pointer[Delivery]
+// handlerCall is in the context of every handler.
+type handlerCall struct {
+	hasRunBefore bool
+	// startedTask shows a task's delivery to the code that wraps Tasks, whose context is the parent of the task's.
+	startedTask atomic.Pointer[Delivery]
+}
 
-type startedTaskKey struct{}
+type handlerCallKey struct{}
 
 // callHandler runs one attempt.
 func callHandler(ctx context.Context, handler Handler, d Delivery) error {
@@ -247,7 +187,8 @@ func callHandler(ctx context.Context, handler Handler, d Delivery) error {
 		d.Headers = maps.Clone(d.Headers)
 		delete(d.Headers, protocol.HeaderDelay)
 	}
-	return handler(context.WithValue(ctx, startedTaskKey{}, new(startedTask)), d)
+	call := &handlerCall{hasRunBefore: d.Attempt > 1 || d.Redelivered}
+	return handler(context.WithValue(ctx, handlerCallKey{}, call), d)
 }
 
 // CurrentJob returns the delivery of the task that received ctx. Its LastAttempt follows the task's own
@@ -256,8 +197,8 @@ func CurrentJob(ctx context.Context) Delivery {
 	if d, ok := ctx.Value(deliveryKey{}).(Delivery); ok {
 		return d
 	}
-	if started, ok := ctx.Value(startedTaskKey{}).(*startedTask); ok && started.Load() != nil {
-		return *started.Load()
+	if call, ok := ctx.Value(handlerCallKey{}).(*handlerCall); ok && call.startedTask.Load() != nil {
+		return *call.startedTask.Load()
 	}
 	return Delivery{}
 }

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel/propagation"
 	"google.golang.org/protobuf/proto"
 
@@ -51,7 +50,7 @@ func (t Task[In, Out]) Batch(ctx context.Context, to BatchSubmitter, inputs []In
 	members := make([]Job, len(inputs))
 	seen := map[[sha256.Size]byte]int{}
 	for i, in := range inputs {
-		job, err := t.Job(in, o.Members)
+		job, err := t.tracedJob(ctx, in, o.Members)
 		if err != nil {
 			return Batch{}, err
 		}
@@ -59,7 +58,6 @@ func (t Task[In, Out]) Batch(ctx context.Context, to BatchSubmitter, inputs []In
 		sum := sha256.Sum256(job.Payload)
 		seen[sum]++
 		job.ID = fmt.Sprintf("%x-%d", sum[:12], seen[sum])
-		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(job.Headers))
 		members[i] = job
 	}
 	name := t.batchName(CurrentJob(ctx), o)
@@ -185,20 +183,5 @@ func (c jobClient) fanOut(ctx context.Context, request *pb.FanOutRequest) (Batch
 		if _, full := errors.AsType[*BackPressureError](err); !full || !pause.Wait(ctx) {
 			return batchOf(response), err
 		}
-	}
-}
-
-// ownWaitWarning logs once that a task waits for a result of its own flow.
-type ownWaitWarning struct {
-	flow string
-	log  logr.Logger
-	once sync.Once
-}
-
-func (w *ownWaitWarning) check(ctx context.Context) {
-	const text = "workpulling: a job waits for a job of its own flow, and holds a slot meanwhile; if all slots do so, the pool stops; " +
-		"use Task.Batch with a final step instead"
-	if job := CurrentJob(ctx); job.ID != "" && job.Flow == w.flow {
-		w.once.Do(func() { warn(w.log, text, job.ID) })
 	}
 }

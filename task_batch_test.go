@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-logr/logr/funcr"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -183,21 +182,6 @@ func TestATaskNamesItsBatches(t *testing.T) {
 	for _, other := range []JobRun{run(2, call{}), run(1, call{}, call{Name: "b"}), run(1, call{}, call{Then: "b"})} {
 		equal(t, other.Outcome, "confirmed")
 		equal(t, string(other.Output.Body) == first, false)
-	}
-}
-
-func TestATaskThatWaitsForItsOwnFlowIsWarnedOnce(t *testing.T) {
-	p := newTestProducer(t)
-	warnings := 0
-	p.ownWait.log = funcr.New(func(_, _ string) { warnings++ }, funcr.Options{})
-	parent := NewTask("parent", func(ctx context.Context, _ int) (Output, error) { return p.WaitResult(ctx, "child") })
-	job, _ := parent.Job(1)
-	for _, c := range []struct {
-		flow string
-		want int
-	}{{"other", 0}, {"shop", 1}, {"shop", 1}} {
-		RunJob(t.Context(), Tasks(parent), Delivery{Job: job, Flow: c.flow})
-		equal(t, warnings, c.want)
 	}
 }
 

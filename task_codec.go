@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
@@ -38,10 +40,61 @@ func losesAllFields[T any]() bool {
 	return t.Kind() == reflect.Struct && t.Size() > 0 && !slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported)
 }
 
+// encodeInput is json.Marshal, but refuses a string that is not UTF-8, whose bytes that would replace.
+func encodeInput(in any) ([]byte, error) {
+	payload, err := json.Marshal(in)
+	if err == nil && bytes.Contains(payload, []byte(`\ufffd`)) {
+		if _, strict := jsonv2.Marshal(in, jsonv1.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false)); strict != nil {
+			return nil, errors.New("a string is not valid UTF-8; use strings.ToValidUTF8, or a []byte")
+		}
+	}
+	return payload, err
+}
+
+var errRoundedInteger = errors.New("a field of type any would round an integer beyond 2^53; give it the type int64 or json.Number")
+
+// refuseRounding checks the numbers that JSON stores in an interface, and so as a float64.
+var refuseRounding = jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(func(decoder *jsontext.Decoder, _ *any) error {
+	if decoder.PeekKind() != '0' {
+		return errors.ErrUnsupported // continues with the default
+	}
+	token, err := decoder.ReadToken()
+	if err != nil {
+		return err
+	}
+	digits := token.String()
+	number, _ := strconv.ParseFloat(digits, 64)
+	if !strings.ContainsAny(digits, ".eE") && strconv.FormatFloat(number, 'f', -1, 64) != digits {
+		return errRoundedInteger
+	}
+	return nil
+}))
+
+// roundsInteger reports whether decoding the JSON into a T changes the digits of an integer.
+func roundsInteger[T any](body []byte) bool {
+	const longDigits = 16 // as in 2^53
+	digits := 0
+	for _, c := range body {
+		if c < '0' || c > '9' {
+			digits = 0
+			continue
+		}
+		digits++
+		if digits == longDigits {
+			err := jsonv2.Unmarshal(body, new(T), likeEncodingJSON, jsonv2.RejectUnknownMembers(false), refuseRounding)
+			return errors.Is(err, errRoundedInteger)
+		}
+	}
+	return false
+}
+
 func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, err error) {
 	payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
 	if len(payload) == 0 { // as from a schedule
 		payload = []byte("{}")
+	}
+	if roundsInteger[In](payload) {
+		return in, Reject(fmt.Errorf("the input of task %q does not fit %T: %w", t.name, in, errRoundedInteger))
 	}
 	if jsonv2.Unmarshal(payload, &in, likeEncodingJSON) == nil {
 		return in, nil
@@ -98,7 +151,11 @@ func decodeResult[Out any](output Output) (out Out, err error) {
 	if strings.HasPrefix(output.ContentType, "text/") {
 		body, _ = json.Marshal(string(body)) // Python also sends a time or an enum as text
 	}
-	if err := json.Unmarshal(body, &out); err != nil {
+	err = errRoundedInteger
+	if !roundsInteger[Out](body) {
+		err = json.Unmarshal(body, &out)
+	}
+	if err != nil {
 		return out, fmt.Errorf("%w: the job has succeeded, but its result does not fit %T: %w", ErrNoResult, out, err)
 	}
 	return out, nil

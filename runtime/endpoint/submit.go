@@ -39,6 +39,8 @@ type Answer struct {
 // Receipt says that a job is stored, or what a repeat of its MessageID found.
 type Receipt struct {
 	protocol.Stored
+	// Resent is set if the job was also sent in an earlier session, so that a repeat may have found itself.
+	Resent     bool
 	submitter  *submitter
 	submission *submission
 }

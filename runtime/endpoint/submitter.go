@@ -63,6 +63,7 @@ type submission struct {
 	// acknowledged is true once the caller has acknowledged the answer or stopped waiting.
 	acknowledged   bool
 	withdrawn      bool // given up while waiting
+	resent         bool // it was sent in an earlier session
 	lastTry        bool // a Client has sent it after its caller had an answer
 	creditDeadline delivery.Now
 	answerDeadline delivery.Now
@@ -257,6 +258,7 @@ func (sb *submitter) receive(message protocol.ToProducer) {
 func (sb *submitter) startSession(session string) {
 	again := make([]*submission, 0, len(sb.open)+len(sb.waiting))
 	for _, s := range sb.open {
+		s.resent = true
 		again = append(again, s)
 	}
 	slices.SortFunc(again, func(a, b *submission) int { return cmp.Compare(a.token, b.token) })
@@ -298,7 +300,7 @@ func (sb *submitter) stored(m *protocol.Stored) {
 	}
 	s.storedIn = m.Session
 	if !s.answered {
-		s.receipt = Receipt{Stored: *m, submitter: sb, submission: s}
+		s.receipt = Receipt{Stored: *m, Resent: s.resent, submitter: sb, submission: s}
 		s.reply(Answer{Receipt: &s.receipt})
 	}
 	if s.acknowledged {

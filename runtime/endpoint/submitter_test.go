@@ -128,3 +128,22 @@ func TestClientChecksCapabilitiesOnEveryStream(t *testing.T) {
 		t.Errorf("a job without options has the token %d, want 1", plain.token)
 	}
 }
+
+func TestAReceiptSaysWhetherItsJobWasResent(t *testing.T) {
+	sb := NewClient(ClientOptions{}).submitter
+	submit := func(id string) *submission {
+		entry := Submission{Job: protocol.Job{MessageID: id, Payload: []byte("x")}, Reply: alone()}
+		s := entry.valid(checkRemote)
+		sb.submit([]*submission{s})
+		return s
+	}
+	sb.receive(protocol.RequestNext{Session: "first", UpTo: 1})
+	sent, withoutCredit := submit("sent"), submit("without credit")
+	sb.receive(protocol.RequestNext{Session: "second", UpTo: 2})
+	for s, want := range map[*submission]bool{sent: true, withoutCredit: false} {
+		sb.receive(protocol.Stored{Session: "second", Token: s.token, Verdict: protocol.AlreadyDeadLettered})
+		if got := answerTo(s).Receipt.Resent; got != want {
+			t.Errorf("job %q: Resent is %v, want %v", s.entry.Job.MessageID, got, want)
+		}
+	}
+}
