@@ -47,9 +47,14 @@ type operation func(http.ResponseWriter, *http.Request, jobs.Service) error
 // onFlow makes an action of an operation that every Flow supports, with or without a producer.
 func (i *Intake) onFlow(do operation) action {
 	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
-		producer, _ := i.producer()
-		return do(w, r, jobs.Service{Flow: adapt(i.options.Flow, producer), Caller: by, Log: i.options.Log})
+		return do(w, r, i.flowService(by))
 	}
+}
+
+// flowService returns a caller's service for the operations that every Flow supports.
+func (i *Intake) flowService(by jobs.Caller) jobs.Service {
+	producer, _ := i.producer()
+	return jobs.Service{Flow: adapt(i.options.Flow, producer), Caller: by, Log: i.options.Log}
 }
 
 // onJobs makes an action of an operation that needs the producer.

@@ -58,7 +58,7 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) 
 		return nil
 	}
 	acknowledge(answers) // the submitter may disconnect during the wait
-	i.awaitAll(r.Context(), wait, answers)
+	i.awaitAll(r.Context(), by, wait, answers)
 	i.write(w, answers, batch)
 	return nil
 }
@@ -185,19 +185,20 @@ func acknowledge(answers []answer) {
 }
 
 // awaitAll waits for all unfinished jobs, with one shared deadline.
-func (i *Intake) awaitAll(ctx context.Context, wait time.Duration, answers []answer) {
+func (i *Intake) awaitAll(ctx context.Context, by jobs.Caller, wait time.Duration, answers []answer) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for n := range answers {
 		if answers[n].Unfinished() {
-			i.await(ctx, &answers[n])
+			i.await(ctx, by, &answers[n])
 		}
 	}
 }
 
 // await waits until a job finishes or ctx ends.
-func (i *Intake) await(ctx context.Context, a *answer) {
-	settled, err := i.options.Flow.Wait(ctx, queue.JobRef{MessageID: a.Stored.MessageID, StoreSeq: a.Stored.StoreSeq})
+func (i *Intake) await(ctx context.Context, by jobs.Caller, a *answer) {
+	ref := queue.JobRef{MessageID: a.Stored.MessageID, StoreSeq: a.Stored.StoreSeq}
+	settled, err := i.options.Flow.Wait(ctx, ref)
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
 		a.State = ""
@@ -212,6 +213,9 @@ func (i *Intake) await(ctx context.Context, a *answer) {
 		a.State, a.Err = queue.StatusCancelled, kindCancelled.problem().about(a.Job.MessageID, a.Stored.StoreSeq)
 	case settled.DeadLettered:
 		a.State = queue.StatusDeadLettered
+		if a.Stored.Verdict != protocol.StoredNew { // the job may be another account's
+			settled.Reason = i.flowService(by).DeadLetterReason(context.WithoutCancel(ctx), ref, settled.Reason)
+		}
 		a.Err = kindDeadLettered.because("It is kept as a dead letter until a person re-drives or drops it: "+settled.Reason).about(a.Job.MessageID, a.Stored.StoreSeq)
 	default:
 		a.State = queue.StatusConfirmed
