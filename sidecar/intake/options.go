@@ -20,8 +20,8 @@ var notOptions = map[string]bool{
 	strings.ToLower(headerResume): true, strings.ToLower(headerCancellations): true, extensionFile: true, strings.ToLower(headerType): true,
 	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true, strings.ToLower(headerReplaceJob): true,
 	"ce-workpullingmessageid": true, "ce-workpullingattempt": true, "ce-workpullingsequence": true, "ce-workpullingredelivered": true,
-	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true, strings.ToLower(headerUnique): true,
-	strings.ToLower(headerAfter): true, strings.ToLower(headerFanOut): true, waits.FinalStepHeader: true,
+	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true, "workpulling-max-log-bytes": true, "workpulling-worker-token": true,
+	strings.ToLower(headerUnique): true, strings.ToLower(headerAfter): true, strings.ToLower(headerFanOut): true, waits.FinalStepHeader: true,
 }
 
 func hasPrefixFold(text, prefix string) bool {

@@ -93,11 +93,12 @@ func TestForwardedDeliveryKeepsItsKey(t *testing.T) {
 			flow, options := &recording{Flow: w.producer}, w.options
 			options.Flow = flow
 			answer := f.post(intake.New(options).Handler(),
-				"Workpulling-Key", header, "Workpulling-Job-Url", "http://127.0.0.1:1/secret", "Workpulling-Checkpoint-Bytes", "3")
+				"Workpulling-Key", header, "Workpulling-Job-Url", "http://127.0.0.1:1/secret", "Workpulling-Checkpoint-Bytes", "3",
+				"Workpulling-Max-Log-Bytes", "4096", "Workpulling-Worker-Token", "secret")
 			if len(flow.got) != 1 {
 				t.Fatalf("%s with %q: %s", name, header, answer.Body)
 			}
-			if got := flow.got[0].Job.Headers; protocol.KeyOf(got) != want || got["workpulling-job-url"] != "" {
+			if got := flow.got[0].Job.Headers; protocol.KeyOf(got) != want || got["workpulling-job-url"]+got["workpulling-worker-token"] != "" {
 				t.Errorf("%s with %q has the headers %q, want the key %q and no job URL", name, header, got, want)
 			}
 		}
