@@ -49,16 +49,17 @@ def test_limits_are_declared_before_the_hook():
         ((404, {}, ""), "timeout", 1, 3, ["too old"]),
         ((404, {}, ""), "attempts", 1, 3, []),
         ((410, {}, ""), "timeout", 3, 0, []),
-        ((400, {}, "wrong"), "timeout", 3, 3, ["failed: wrong"] * 3),
-        (None, "timeout", 3, 3, ["without its task's limits"] * 3),
+        ((400, {}, "wrong"), "timeout", 3, 0, []),
+        (None, "timeout", 3, 0, []),
     ],
 )
 def test_each_answer_of_the_sidecar(caplog, answer, limit, requests, runs, warnings):
     app, ran = App("f"), []
     for name in "ab":
         app.task(lambda: ran.append(1), name=name, **{limit: 3})
+    refusal = 500 if answer and answer[0] == 410 else 503
     with intake(*[answer] * 3) as sidecar:
-        assert {deliver(app, sidecar, name).status_code for name in "aab"} == {204 if runs else 500}
+        assert {deliver(app, sidecar, name).status_code for name in "aab"} == {204 if runs else refusal}
     assert (len(sidecar.requests), len(ran)) == (requests, runs)
     assert all(want in got for want, got in zip(warnings, caplog.messages, strict=True))
 

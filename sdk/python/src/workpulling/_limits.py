@@ -4,7 +4,7 @@ import datetime
 from typing import NamedTuple
 
 from ._codec import JSON, decode_result, to_json
-from ._errors import Cancelled
+from ._errors import Cancelled, Delay
 from ._job import Job, log
 from ._sidecar import SidecarConnections
 
@@ -12,7 +12,7 @@ Duration = float | datetime.timedelta
 
 _MIN_SECONDS = 0.001
 _MAX_SECONDS = 86400
-_FAILED = "job %r runs without its task's limits, because PUT /limits failed: %s"
+_FAILED = "the task's limits were not declared, because PUT /limits failed: {}"
 _OLD_SIDECAR = (
     "the sidecar is too old for the timeout and backoff of tasks, so those of the pool and the flow apply; "
     "upgrade Workpulling, and restart the pool's workers"
@@ -62,7 +62,7 @@ class LimitSender:
         self._connections = SidecarConnections()
 
     async def declare(self, limits: Limits, job: Job) -> None:
-        """Returns once the sidecar has answered, or raises Cancelled if the attempt is over."""
+        """Returns once the sidecar has the limits. Raises Cancelled if the attempt is over, and else Delay."""
         if limits.attempts is not None and job.attempt >= limits.attempts:
             job.last_attempt = True
         url = job.headers.get("workpulling-job-url")  # run_job has none
@@ -75,8 +75,8 @@ class LimitSender:
         try:
             status, body = await self._connections.send("PUT", url, limits.declaration)
         except OSError as error:
-            log.warning(_FAILED, job.id, error)
-            return
+            # Without its limits, a task that allows one attempt could be retried after a timeout or a crash.
+            raise Delay(1, _FAILED.format(error)) from None
         match status:
             case 200:
                 answer = decode_result(body, JSON)
@@ -88,7 +88,7 @@ class LimitSender:
                 job._cancel()
                 raise Cancelled("the attempt ended before its task started")
             case _:
-                log.warning(_FAILED, job.id, body.decode(errors="replace").strip())
+                raise Delay(1, _FAILED.format(body.decode(errors="replace").strip()))
 
     def _warn_once(self, subject: str, warning: str) -> None:
         if subject not in self._warned:
