@@ -32,7 +32,7 @@ type Submission struct {
 	// NotBefore is the earliest start. Delay sets it relative to the job's arrival instead.
 	NotBefore time.Time
 	Delay     time.Duration
-	// Expires is when a job that has not started becomes a dead letter. ExpiresIn sets it relative to
+	// Expires is when a job that waits, also for a retry, becomes a dead letter. ExpiresIn sets it relative to
 	// the job's arrival instead.
 	Expires   time.Time
 	ExpiresIn time.Duration

@@ -1237,7 +1237,7 @@ components:
     Expires:
       name: Workpulling-Expires
       in: header
-      description: When a job that has not started becomes a dead letter, as an RFC 3339 time or a duration from the submission.
+      description: When a job that waits, also for a retry, becomes a dead letter, as an RFC 3339 time or a duration from the submission.
       schema: {type: string}
     Priority:
       name: Workpulling-Priority

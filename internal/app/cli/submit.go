@@ -107,7 +107,7 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 	flags.StringVar(&f.job.Priority, "priority", "", "high, normal or low")
 	durationVar(flags, &f.job.Delay, "delay", 0, "start no job before it has waited this long")
 	flags.StringVar(&f.notBefore, "not-before", "", "start no job before this date or `time`")
-	flags.StringVar(&f.expires, "expires", "", "make a dead letter of a job that has not started by this `time`, or after this duration")
+	flags.StringVar(&f.expires, "expires", "", "make a dead letter of a job that waits to start or retry at this `time`, or after this duration")
 	flags.BoolVar(&f.wait, "wait", false, "wait for the jobs, and print their results in the order of the input")
 	addOutputDir(cmd, &f.outputDir)
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "show no progress")
