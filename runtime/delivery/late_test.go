@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -21,15 +22,17 @@ func TestALateSuccessCompletesItsJobWhereverThatIs(t *testing.T) {
 		flow func(*ControllerConfig)
 		// others workers join after the timeout, and elsewhere of them start the job before its late success.
 		others, elsewhere int
+		late              time.Duration // 15 s if it is 0, which is past the grace period
 		meanwhile         func(*world, *testWorker)
 	}{
-		"in its back-off":          {flow: func(c *ControllerConfig) { c.BackoffInitial, c.BackoffMax = time.Hour, time.Hour }},
-		"waiting for its worker":   {},
-		"waiting for a free slot":  {others: 1},
-		"running elsewhere":        {others: 2, elsewhere: 1},
-		"a dead letter":            {flow: func(c *ControllerConfig) { c.MaxAttempts = 1 }},
-		"loaded by a new producer": {meanwhile: func(w *world, _ *testWorker) { w.boot(nil) }},
-		"while its worker is away": {meanwhile: func(_ *world, a *testWorker) { a.disconnect() }},
+		"in its back-off":              {flow: func(c *ControllerConfig) { c.BackoffInitial, c.BackoffMax = time.Hour, time.Hour }},
+		"waiting for its worker":       {},
+		"waiting for a free slot":      {others: 1},
+		"waiting for its grace period": {others: 2, late: 9 * time.Second},
+		"running elsewhere":            {others: 2, elsewhere: 1},
+		"a dead letter":                {flow: func(c *ControllerConfig) { c.MaxAttempts = 1 }},
+		"loaded by a new producer":     {meanwhile: func(w *world, _ *testWorker) { w.boot(nil) }},
+		"while its worker is away":     {meanwhile: func(_ *world, a *testWorker) { a.disconnect() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.flow)
@@ -41,7 +44,7 @@ func TestALateSuccessCompletesItsJobWhereverThatIs(t *testing.T) {
 			for _, name := range []string{"b", "c"}[:c.others] {
 				others = append(others, w.worker(name, nil))
 			}
-			w.advance(15 * time.Second)
+			w.advance(cmp.Or(c.late, 15*time.Second))
 			if c.meanwhile != nil {
 				c.meanwhile(w, a)
 			}

@@ -33,6 +33,7 @@ type Job struct {
 	failedSentAt Now
 	elsewhere    bool      // an earlier try failed on another worker
 	hungOn       []*Worker // where abandoned tries may still run
+	graceUntil   Now       // the end of the latest try's grace period, if it was abandoned
 
 	// These are for the blameTracker.
 	firstSentAt, previousSentAt Now
@@ -59,6 +60,7 @@ func (j *Job) Failed(now Now, w *Worker, sentAt Now) {
 	j.previousSentAt = j.failedSentAt
 	j.elsewhere = j.elsewhere || j.failedOn != nil && j.failedOn != w
 	j.failedAt = now
+	j.graceUntil = 0
 	j.failedOn = w
 	j.failedSentAt = sentAt
 }
@@ -84,6 +86,7 @@ func (p *Policy) Observe(t Try, s *protocol.Settlement) {
 	case s.Outcome == protocol.Abandoned:
 		j.hungOn = slices.DeleteFunc(j.hungOn, func(other *Worker) bool { return other == w || !other.hungOrRestarting(j.failedAt) })
 		j.hungOn = append(j.hungOn, w)
+		j.graceUntil = j.failedAt + min(s.Duration, hangGrace)
 	default:
 		j.Survived()
 	}
@@ -139,8 +142,14 @@ func (p *Policy) Accepts(now Now, w *Worker, t Try, idle time.Duration) bool {
 	if !safeForWorker {
 		return false
 	}
-	safeForJob := !p.risksLastAttempt(w, t) && !p.AvoidsOnLastAttempt(now, w, t)
+	safeForJob := !j.mayStillSucceed(now, w) && !p.risksLastAttempt(w, t) && !p.AvoidsOnLastAttempt(now, w, t)
 	return safeForJob
+}
+
+// mayStillSucceed reports whether the abandoned try is within its grace period on another worker than w.
+// Its late success would complete the job, so a retry beside it could repeat the work.
+func (j *Job) mayStillSucceed(now Now, w *Worker) bool {
+	return now < j.graceUntil && j.failedOn != w && j.failedOn.hasHungHandler()
 }
 
 // blamesWorker reports whether a job may have lost all its attempts to a broken worker: it has failed
