@@ -53,8 +53,9 @@ func TestSubmitCountsAndOrdersReceipts(t *testing.T) {
 	f.Expect(receipts[2499]).To(Equal(client.Receipt{Index: 2499, ID: "local|2499", Sequence: 2499, State: "stored", New: true}))
 
 	f.Expect(f.flow.Submit(ctx, texts("other"), client.SubmitOptions{Source: "bob"})).To(Equal(client.SubmitCounts{New: 1}))
-	f.Expect(f.flow.Submit(ctx, slices.Values([]client.Submission{{ID: "\xff"}, {}, {ID: "p", Priority: "urgent"}}), client.SubmitOptions{})).
-		To(Equal(client.SubmitCounts{Refused: 3}))
+	refused, refusal := f.flow.Submit(ctx, slices.Values([]client.Submission{{ID: "\xff"}, {}, {ID: "p", Priority: "urgent"}}), client.SubmitOptions{})
+	f.Expect(refused).To(Equal(client.SubmitCounts{Refused: 3}))
+	f.Expect(refusal).To(And(MatchError(client.ErrInvalid), MatchError(ContainSubstring("3 of the jobs were refused, first the one at index 0"))))
 	f.eventuallyStatus().Should(HaveField("Diagnosis.String()",
 		"2500 jobs wait, but pool readers has 0 replicas; add workers with `--replicas readers=1`."))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"net/url"
 	"strings"
@@ -98,8 +99,9 @@ type SubmitCounts struct {
 }
 
 // Submit stores jobs in order and in bounded memory. It waits for as long as the flow has no room,
-// and for two minutes while no producer answers. A refused job is counted and does not stop it. After
-// an error, jobs without a receipt may or may not be stored, and submitting them again is safe.
+// and for two minutes while no producer answers. A refused job is counted and does not stop it.
+// Without OnReceipt, the first refusal is the error once the other jobs are stored. After
+// any other error, jobs without a receipt may or may not be stored, and submitting them again is safe.
 // If the whole batch is cancelled meanwhile, the error has the problem "batch-cancelled".
 //
 // Submit reads ahead in jobs on another goroutine, and copies each Submission before it asks for the
@@ -132,6 +134,9 @@ func (f *Flow) Submit(ctx context.Context, jobs iter.Seq[Submission], options Su
 	err = s.run(ctx, encoded)
 	cancel()
 	s.awaitEncoder(encoded)
+	if refused := s.firstRefusal; err == nil && refused != nil && options.OnReceipt == nil {
+		err = fmt.Errorf("%d of the jobs were refused, first the one at index %d: %w", s.counts.Refused, refused.Index, refused.Error)
+	}
 	return s.counts, err
 }
 

@@ -62,6 +62,8 @@ type submitter struct {
 	memory  *semaphore.Weighted // nil if the lines are another submitter's
 	retries retries
 	counts  SubmitCounts
+	// firstRefusal is the receipt of the first refused job, or nil.
+	firstRefusal *Receipt
 	// resumes and cancellations are set by begin, if the producer can resume the batch.
 	resumes       bool
 	cancellations *int64
@@ -172,6 +174,9 @@ func (s *submitter) report(l *line) {
 	switch {
 	case l.receipt.Error != nil:
 		s.counts.Refused++
+		if s.firstRefusal == nil {
+			s.firstRefusal = new(l.receipt)
+		}
 	case l.receipt.New:
 		s.counts.New++
 	default:
