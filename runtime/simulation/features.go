@@ -72,12 +72,15 @@ type features struct {
 // failingKeyEvery is the share of the faultless seeds in which the busiest key fails.
 const failingKeyEvery = 3
 
+// retryExpiredEvery is the share of the seeds with features in which an expiry limits only the first start.
+const retryExpiredEvery = 4
+
 func drawFeatures(rng *rand.Rand, p Profile) *features {
 	return &features{
 		keys: pick(rng, 1, 2, 4), keyed: pick(rng, 0, 0.5, 0.9, 1), delayed: pick(rng, 0, 0.1, 0.5),
 		expiring: pick(rng, 0, 0, 0.1, 0.4), high: pick(rng, 0, 0.1, 0.7), low: pick(rng, 0, 0.2),
 		plainUntil: pick(rng, 0, 0, p.Storm/8), results: rng.IntN(3) > 0, callbacks: rng.IntN(3) > 0,
-		checkpoints: pick(rng, 0, 0.3, 0.9), requestEvery: p.Storm / pick[time.Duration](rng, 3, 15, 60), expireRetries: rng.IntN(3) > 0,
+		checkpoints: pick(rng, 0, 0.3, 0.9), requestEvery: p.Storm / pick[time.Duration](rng, 3, 15, 60),
 	}
 }
 

@@ -130,6 +130,7 @@ func newWorld(seed uint64, options Options) *world {
 	if p := w.profile; p.faultless || seed%featureEvery == 0 && options.Machines.Queue == nil && !p.Volatile && !p.rollback && !p.badJobs {
 		// The reference queue has no job features. The model of runtime/queue/queuetest covers them.
 		w.features, w.machines.Queue = drawFeatures(rng, p), newMemoryQueue
+		w.features.expireRetries = seed%retryExpiredEvery != 0
 		if p.faultless && seed%failingKeyEvery == 0 {
 			w.features.failingKey = "key0"
 		}
