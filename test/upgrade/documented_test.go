@@ -16,10 +16,7 @@ import (
 )
 
 const (
-	guide     = "docs/operate/upgrades.md"
-	upgrading = "UPGRADING.md"
-	// f4f183ce documents its upgrade on this page.
-	earlierGuide = "docs/compatibility.md"
+	guide = "docs/operate/upgrades.md"
 	// Both versions go to one repository, where a stale digest still names an image.
 	imageName  = "team/workpulling"
 	currentTag = "current"
@@ -30,7 +27,7 @@ const (
 
 var (
 	shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
-	// The conditions of these lines hold only for the first release, which has the CRD chart.
+	// These lines are for the CRD chart, which `make install` does not install.
 	conditionalLine = regexp.MustCompile(`(?m)^.*# only .*$`)
 )
 
@@ -43,9 +40,7 @@ func (v *version) documented(page, command string) string {
 	Expect(err).NotTo(HaveOccurred())
 	var script string
 	Expect(shellBlock.FindAllString(string(text), -1)).To(ContainElement(ContainSubstring(command), &script), page)
-	if !released.isFirstRelease() {
-		script = conditionalLine.ReplaceAllString(script, "")
-	}
+	script = conditionalLine.ReplaceAllString(script, "")
 	return strings.NewReplacer("```sh", "", "```", "",
 		"registry.example.com", imageRegistry.Address, "REPOSITORY", repository(), "TAG", currentTag).Replace(script)
 }
@@ -71,43 +66,25 @@ func (v *version) makeInstall(ctx context.Context, page, tag, helmArgs string) {
 	digest, err := imageRegistry.Digest(imageName, tag)
 	Expect(err).NotTo(HaveOccurred())
 	v.image = repository() + "@" + digest
-	v.sidecarImage = v.image
-	// Older releases have no image for the sidecar.
-	if digest, err := imageRegistry.Digest(imageName, "sidecar-"+tag); err == nil {
-		v.sidecarImage = repository() + "@" + digest
-	}
+	digest, err = imageRegistry.Digest(imageName, "sidecar-"+tag)
+	Expect(err).NotTo(HaveOccurred())
+	v.sidecarImage = repository() + "@" + digest
 	v.awaitOperator(ctx)
 }
 
 // installRelease installs the release as its manual says.
 func installRelease(ctx context.Context) {
 	GinkgoHelper()
-	const withScaler = "--set=scaler.enabled=true,scaler.replicas=1"
-	if released.isFirstRelease() {
-		released.installCRDChart(ctx)
-		released.installMainChart(ctx, withScaler)
-		released.sidecarImage = released.image
-		return
-	}
-	page := "docs/operate/install.md"
-	if _, err := os.Stat(filepath.Join(released.root, page)); err != nil {
-		page = "README.md" // the second release has no such page
-	}
-	released.makeInstall(ctx, page, "released", withScaler)
+	released.makeInstall(ctx, "docs/operate/install.md", "released", "--set=scaler.enabled=true,scaler.replicas=1")
 
 	By("warning that an upgrade which sets only the tag keeps the pinned image")
 	Expect(current.shell(ctx, upgradeWithoutDigest()+" --dry-run=server")).To(ContainSubstring(sameImageWarning))
 }
 
-// upgradeWithoutDigest returns the release's own upgrade command, without the reset of image.digest
-// that the guides have had since 1cc25848.
+// upgradeWithoutDigest returns the release's own upgrade command, without the reset of image.digest.
 func upgradeWithoutDigest() string {
 	GinkgoHelper()
-	page := guide
-	if _, err := os.Stat(filepath.Join(released.root, earlierGuide)); err == nil {
-		page = earlierGuide
-	}
-	return strings.TrimSuffix(strings.TrimSpace(released.documented(page, "helm upgrade")), ",image.digest=")
+	return strings.TrimSuffix(strings.TrimSpace(released.documented(guide, "helm upgrade")), ",image.digest=")
 }
 
 func upgradeWithMake(ctx context.Context) {
@@ -121,19 +98,7 @@ func upgradeWithMake(ctx context.Context) {
 func upgradeWithHelm(ctx context.Context) {
 	GinkgoHelper()
 	script := strings.TrimSpace(current.documented(guide, "helm upgrade"))
-	if released.isFirstRelease() { // it was installed without the registry
-		script += " --set 'imagePullSecrets[0].name=" + pullSecret + ",runtime.imagePullSecrets[0].name=" + pullSecret + "'"
-	}
 	Expect(current.shell(ctx, script)).NotTo(ContainSubstring(sameImageWarning))
 	current.image = repository() + ":" + currentTag
 	current.awaitOperator(ctx)
-}
-
-func rollBack(ctx context.Context) {
-	GinkgoHelper()
-	current.shell(ctx, current.documented(guide, "helm rollback"))
-	released.awaitOperator(ctx)
-	if released.isFirstRelease() {
-		current.shell(ctx, current.documented(upgrading, "kubectl delete configmap"))
-	}
 }

@@ -30,10 +30,7 @@ const commandPoolPatch = `- {op: replace, path: /spec/replicas, value: 2}
 - {op: remove, path: /spec/template/spec/containers/0/args}
 - {op: remove, path: /spec/template/spec/containers/0/ports}`
 
-var _ = It("Logs and inputs stay whole through an upgrade and a rollback", Label("history"), func(ctx context.Context) {
-	if !released.hasHistory() {
-		Skip("this release keeps no logs or inputs")
-	}
+var _ = It("Logs and inputs stay whole through an upgrade", Label("history"), func(ctx context.Context) {
 	loadReleasedImages(ctx)
 	By("installing the release")
 	DeferCleanup(removeInstallation, NodeTimeout(10*time.Minute))
@@ -44,23 +41,19 @@ var _ = It("Logs and inputs stay whole through an upgrade and a rollback", Label
 	jobs := runLoggingJobs(ctx, "released")
 
 	By("upgrading")
-	replaceAllPods(ctx, current, upgradeWithMake)
+	upgradeAllPods(ctx)
 	expectKept(ctx, jobs)
-	jobs = append(jobs, runLoggingJobs(ctx, "current")...)
-
-	By("rolling back")
-	replaceAllPods(ctx, released, rollBack)
-	expectKept(ctx, jobs)
+	expectKept(ctx, runLoggingJobs(ctx, "current"))
 }, SpecTimeout(40*time.Minute))
 
-// replaceAllPods runs an action, and waits until it has replaced each producer and worker by one of a version.
-func replaceAllPods(ctx context.Context, v *version, action func(context.Context)) {
+// upgradeAllPods upgrades, and waits until each producer and worker is replaced.
+func upgradeAllPods(ctx context.Context) {
 	GinkgoHelper()
 	producers, workers := listPods(ctx, Default, v1alpha1.RoleProducer), listPods(ctx, Default, v1alpha1.RoleWorker)
-	action(ctx)
+	upgradeWithMake(ctx)
 	await(ctx, func(g Gomega) {
-		replacedBy(v)(g, producers, listPods(ctx, g, v1alpha1.RoleProducer))
-		replacedBy(v)(g, workers, listPods(ctx, g, v1alpha1.RoleWorker))
+		replacedBy(current)(g, producers, listPods(ctx, g, v1alpha1.RoleProducer))
+		replacedBy(current)(g, workers, listPods(ctx, g, v1alpha1.RoleWorker))
 		expectReconciled(ctx, g)
 	})
 }

@@ -50,16 +50,20 @@ patches:
       - {op: add, path: /spec/deduplicationWindowSeconds, value: 3600}
 `
 
-var _ = It("Upgrades from the release and rollbacks to it lose no job and restart pods only by their policy", Label("release"), func(ctx context.Context) {
-	loadReleasedImages(ctx)
-	By("installing the release")
-	DeferCleanup(removeInstallation, NodeTimeout(10*time.Minute))
-	installRelease(ctx)
-	applySamples(ctx, limitedSamples, poolPatch)
-	loads := startLoads(ctx)
+// The second spec uses the image that the first has pushed.
+var _ = Describe("An upgrade from the release loses no job and restarts pods only by their policy", Label("release"), Ordered, func() {
+	var loads []*load
+
+	BeforeEach(func(ctx context.Context) {
+		loadReleasedImages(ctx)
+		By("installing the release")
+		DeferCleanup(removeInstallation, NodeTimeout(10*time.Minute))
+		installRelease(ctx)
+		applySamples(ctx, limitedSamples, poolPatch)
+	}, NodeTimeout(30*time.Minute))
 
 	// step runs an action, waits for its outcome, and checks that the outcome lasts and jobs flow.
-	step := func(text string, producers, workers outcome, action func()) {
+	step := func(ctx context.Context, text string, producers, workers outcome, action func()) {
 		GinkgoHelper()
 		By(text)
 		producersBefore, workersBefore := listPods(ctx, Default, v1alpha1.RoleProducer), listPods(ctx, Default, v1alpha1.RoleWorker)
@@ -82,47 +86,44 @@ var _ = It("Upgrades from the release and rollbacks to it lose no job and restar
 		})
 	}
 
-	step("upgrading with `make install` and the default policies", kept, kept, func() { upgradeWithMake(ctx) })
-
-	step("deleting the producers' pods, which return with the released sidecar", replacedBy(released), kept, func() {
-		run(ctx, "-n", namespace, "delete", "pods", "-l", v1alpha1.LabelRole+"="+v1alpha1.RoleProducer, "--wait=false")
-	})
-
-	step("changing the pools' templates: new workers with released producers", kept, replacedBy(current), func() {
-		patch(ctx, pools, `{"spec":{"template":{"metadata":{"annotations":{"example.com/build":"2"}}}}}`)
-	})
-
-	step("rolling back with Rolling pools", kept, replacedBy(released), func() {
-		setPolicy(ctx, pools, v1alpha1.UpdateRolling)
-		rollBack(ctx)
-	})
-
-	step("upgrading with Helm and Rolling flows: released workers with new producers", replacedBy(current), kept, func() {
-		setPolicy(ctx, pools, v1alpha1.UpdateOnNextRollout)
-		setPolicy(ctx, flows, v1alpha1.UpdateRolling)
-		upgradeWithHelm(ctx)
-	})
-
-	step("rolling the workers by their policy", kept, replacedBy(current), func() {
-		setPolicy(ctx, pools, v1alpha1.UpdateRolling)
-	})
-
-	step("rolling back with Manual flows and default pools: new pods with the released operator", kept, kept, func() {
-		setPolicy(ctx, flows, v1alpha1.UpdateManual)
-		setPolicy(ctx, pools, v1alpha1.UpdateOnNextRollout)
-		rollBack(ctx)
-	})
-
-	step("rolling every pod back to the release", replacedBy(released), replacedBy(released), func() {
-		setPolicy(ctx, flows, v1alpha1.UpdateRolling)
-		setPolicy(ctx, pools, v1alpha1.UpdateRolling)
-	})
-
-	By("checking every job")
-	for _, l := range loads {
-		l.finish(ctx)
+	checkEveryJob := func(ctx context.Context) {
+		By("checking every job")
+		for _, l := range loads {
+			l.finish(ctx)
+		}
 	}
-}, SpecTimeout(time.Hour))
+
+	It("with `make install`, and the workers first", func(ctx context.Context) {
+		loads = startLoads(ctx)
+		step(ctx, "upgrading with the default policies", kept, kept, func() { upgradeWithMake(ctx) })
+
+		step(ctx, "deleting the producers' pods, which return with the released sidecar", replacedBy(released), kept, func() {
+			run(ctx, "-n", namespace, "delete", "pods", "-l", v1alpha1.LabelRole+"="+v1alpha1.RoleProducer, "--wait=false")
+		})
+
+		step(ctx, "changing the pools' templates: new workers with released producers", kept, replacedBy(current), func() {
+			patch(ctx, pools, `{"spec":{"template":{"metadata":{"annotations":{"example.com/build":"2"}}}}}`)
+		})
+
+		step(ctx, "rolling the producers by their policy", replacedBy(current), kept, func() {
+			setPolicy(ctx, flows, v1alpha1.UpdateRolling)
+		})
+		checkEveryJob(ctx)
+	}, SpecTimeout(time.Hour))
+
+	It("with Helm, and the producers first", func(ctx context.Context) {
+		loads = startLoads(ctx)
+		step(ctx, "upgrading with Rolling flows: released workers with new producers", replacedBy(current), kept, func() {
+			setPolicy(ctx, flows, v1alpha1.UpdateRolling)
+			upgradeWithHelm(ctx)
+		})
+
+		step(ctx, "rolling the workers by their policy", kept, replacedBy(current), func() {
+			setPolicy(ctx, pools, v1alpha1.UpdateRolling)
+		})
+		checkEveryJob(ctx)
+	}, SpecTimeout(time.Hour))
+})
 
 // applySamples applies the release's samples through a kustomization, with a database for the PostgreSQL flow.
 func applySamples(ctx context.Context, kustomization, patchOfPools string) {

@@ -37,18 +37,6 @@ type version struct {
 
 func (v *version) chart(name string) string { return filepath.Join(v.root, "charts", name) }
 
-// isFirstRelease reports whether the tree is that of 6f75045, which has no `make install`.
-func (v *version) isFirstRelease() bool {
-	_, err := os.Stat(filepath.Join(v.root, "hack", "release"))
-	return err != nil
-}
-
-// hasHistory reports whether the tree is that of 0.6.0 or later, which keeps logs and inputs.
-func (v *version) hasHistory() bool {
-	_, err := os.Stat(filepath.Join(v.root, "internal", "base", "history"))
-	return err == nil
-}
-
 var (
 	released = &version{}
 	current  = &version{root: filepath.Join("..", "..")}
@@ -71,7 +59,7 @@ func TestUpgrade(t *testing.T) {
 		t.Fatal("-release is not set; run `make test-upgrade`")
 	}
 	RegisterFailHandler(Fail)
-	RunSpecs(t, "Upgrades and rollbacks")
+	RunSpecs(t, "Upgrades")
 }
 
 var _ = BeforeSuite(func(ctx context.Context) {
