@@ -408,9 +408,14 @@ verify: ## Regenerate everything, run every check, and demand a clean tree
 	@hack/verify.sh
 
 .PHONY: compat
-compat: $(BUF) $(GOTESTSUM) sdk/node_modules ## Check that programs, SDKs and stored data of a release still work (RELEASE=version or commit)
+compat: $(BUF) $(GOTESTSUM) sdk/node_modules ## Check the stored data of every release, and the documented names and SDKs of the last
 	@hack/setup.sh go postgres
-	@$(SDK_PATH) BUF=$(BUF) TEST_SUMMARY='$(TEST_SUMMARY)' hack/compat.sh $(RELEASE)
+	@$(SDK_PATH) BUF=$(BUF) TEST_SUMMARY='$(TEST_SUMMARY)' hack/compat.sh check $(RELEASE)
+
+.PHONY: compat-sample
+compat-sample: $(GOTESTSUM) sdk/node_modules ## Record the stored data of a release for `make compat` (RELEASE=version)
+	@hack/setup.sh go postgres
+	@$(SDK_PATH) TEST_SUMMARY='$(TEST_SUMMARY)' hack/compat.sh record $(RELEASE)
 
 # hack/tools/keda has no code to lint.
 MODULES = . $(patsubst %/go.mod,%,$(shell find hack test -name go.mod -not -path '*/testdata/*' -not -path 'hack/tools/keda/*' | sort))

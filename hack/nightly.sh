@@ -76,15 +76,7 @@ step examples make test-examples test-celery
 step monitoring make test-monitoring
 step install make test-install test-image-size
 step compat make compat
-step compat-first-release make compat RELEASE=0.1.0
-step compat-second-release make compat RELEASE=0.2.0
-step compat-third-release make compat RELEASE=0.3.0
-step compat-fourth-release make compat RELEASE=0.4.0
-step compat-fifth-release make compat RELEASE=0.5.0
-step compat-sixth-release make compat RELEASE=0.6.0
 step upgrade make test-upgrade
-step upgrade-first-release make test-upgrade RELEASE=0.1.0 FOCUS=release
-step upgrade-fifth-release make test-upgrade RELEASE=0.5.0 FOCUS=autoscaling
 step oldest-kubernetes make test-oldest-kubernetes
 step helm4 make test-helm4
 step microbench make microbench

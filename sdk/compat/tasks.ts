@@ -1,11 +1,14 @@
 // Submits, runs or checks tasks with the SDK in $COMPAT_SDK, for test/compat. tasks.py is the same.
 
 import { deepStrictEqual } from "node:assert";
+import pg from "pg";
 import type * as workpulling from "workpulling";
 import { z } from "zod";
 
 const { App } = (await import(`${process.env.COMPAT_SDK}/typescript/src/index.ts`)) as typeof workpulling;
-const app = new App("orders");
+const step = process.argv[2] ?? "";
+const app = new App("typescript", step === "outbox" ? { outbox: "typescript_outbox" } : {});
+const jobs: Record<string, string[]> = { finish: ["finished"], submit: ["waiting"], check: ["finished", "waiting"] };
 
 const schema = z.object({
   due: z.coerce.date(),
@@ -31,11 +34,20 @@ const ship = app.task(
   { schema },
 );
 
-if (process.argv[2] === "work") {
+if (step === "work") {
   await app.run();
+} else if (step === "outbox") {
+  const client = new pg.Client(process.env.DATABASE_URL);
+  await client.connect();
+  await client.query("BEGIN");
+  console.log((await ship.submit(order, { id: "row", key: "tenant", transaction: client })).id);
+  await client.query("COMMIT");
+  await client.end();
 } else {
-  const job = await ship.submit(order, { id: "ship" });
-  if (process.argv[2] === "check") {
-    deepStrictEqual(await job.result(), { due: order.due.toISOString(), tags: ["café"] });
+  for (const id of jobs[step] ?? []) {
+    const job = await ship.submit(order, { id });
+    if (step !== "submit") {
+      deepStrictEqual(await job.result(), { due: order.due.toISOString(), tags: ["café"] });
+    }
   }
 }

@@ -4,43 +4,106 @@ package compat
 
 import (
 	"go/types"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// allowedChanges are beginnings of apidiff messages about the first release, each with the reason why
-// programs keep working.
-var allowedChanges = []string{
-	// A corrected result: the CRD has always allowed payloads of 16 MiB.
-	"./runtime/protocol.MaxPayloadBytes: value changed from 8388608 to 16777216",
-	"./runtime/protocol/wire.MaxMessageBytes: value changed",
-	// A frame has to hold a result. Apps learn the limit from the sidecar's welcome.
-	"./sidecar/handler.MaxAppFrameBytes: value changed from 4194304 to 12582912",
-	// Fixtures that spell out the schema's defaults. The operator now derives the drain timeout and
-	// the runtime's resources instead.
-	"./test/integration/apicases.DefaultedFlow: value changed",
-	"./test/integration/apicases.DefaultedPool: value changed",
-}
+// documentedPackages are those whose every export is for users. Other packages count only with the types
+// that these refer to, and with documentedTypes.
+var (
+	documentedPackages = []string{"", "client", "api/v1alpha1", "runtime/queue", "runtime/queue/queuetest"}
+	documentedTypes    = map[string]string{"runtime/transport": "Authenticator"}
+)
 
-func importablePackages(t *testing.T, r tree) *apidiff.Module {
-	loaded, err := packages.Load(&packages.Config{
-		Context: t.Context(), Dir: string(r), Mode: packages.NeedName | packages.NeedTypes | packages.NeedModule,
-	}, "./...")
+const modulePath = "github.com/workpulling/workpulling"
+
+// documentedAPI returns a tree's documented packages, and the importable packages of the module that they import.
+func documentedAPI(t *testing.T, r tree) *apidiff.Module {
+	var patterns []string
+	for _, dir := range documentedPackages {
+		patterns = append(patterns, path.Join(modulePath, dir))
+	}
+	config := &packages.Config{Context: t.Context(), Dir: string(r), Mode: packages.NeedName | packages.NeedImports | packages.NeedDeps}
+	roots, err := packages.Load(config, patterns...)
+	must(t, err)
+	patterns = nil
+	for p := range packages.Postorder(roots) {
+		if dir, ok := strings.CutPrefix(p.PkgPath+"/", modulePath+"/"); ok && !strings.Contains("/"+dir, "/internal/") {
+			patterns = append(patterns, p.PkgPath)
+		}
+	}
+	config.Mode = packages.NeedName | packages.NeedTypes
+	loaded, err := packages.Load(config, patterns...)
 	must(t, err)
 	if packages.PrintErrors(loaded) > 0 || len(loaded) == 0 {
 		t.Fatalf("the packages of %s do not load", r)
 	}
-	module := &apidiff.Module{Path: loaded[0].Module.Path}
+	module := &apidiff.Module{Path: modulePath}
 	for _, p := range loaded {
-		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
-			module.Packages = append(module.Packages, p.Types)
-		}
+		module.Packages = append(module.Packages, p.Types)
 	}
 	return module
+}
+
+// documentedNames returns the exports that users need, each as its package's path, a dot and its name.
+func documentedNames(module *apidiff.Module) sets.Set[string] {
+	names := sets.New[string]()
+	for _, p := range module.Packages {
+		dir := strings.TrimPrefix(strings.TrimPrefix(p.Path(), modulePath), "/")
+		for _, name := range p.Scope().Names() {
+			isDocumented := slices.Contains(documentedPackages, dir) || documentedTypes[dir] == name
+			if object := p.Scope().Lookup(name); isDocumented && object.Exported() {
+				addReachableTypes(names, object.Type())
+				names.Insert(p.Path() + "." + name)
+			}
+		}
+	}
+	return names
+}
+
+// addReachableTypes adds the module's named types that a program can reach through a value of a type.
+func addReachableTypes(names sets.Set[string], t types.Type) {
+	addExported := func(member types.Object) {
+		if member.Exported() {
+			addReachableTypes(names, member.Type())
+		}
+	}
+	switch t := types.Unalias(t).(type) {
+	case *types.Named:
+		for argument := range t.TypeArgs().Types() {
+			addReachableTypes(names, argument)
+		}
+		name, _, _ := strings.Cut(t.String(), "[")
+		if !strings.HasPrefix(name, modulePath) || names.Has(name) {
+			return
+		}
+		names.Insert(name)
+		for method := range t.Methods() {
+			addExported(method)
+		}
+		addReachableTypes(names, t.Underlying())
+	case *types.Struct:
+		for field := range t.Fields() {
+			addExported(field)
+		}
+	case *types.Interface:
+		for method := range t.Methods() {
+			addExported(method)
+		}
+	case *types.Signature:
+		for _, v := range slices.AppendSeq(slices.Collect(t.Params().Variables()), t.Results().Variables()) {
+			addReachableTypes(names, v.Type())
+		}
+	case interface{ Elem() types.Type }:
+		addReachableTypes(names, t.Elem())
+	}
 }
 
 // followMovedTypes treats a type that has moved behind an alias as still declared under its released
@@ -99,23 +162,45 @@ func internalImports(module *apidiff.Module) map[string]*types.Package {
 	return found
 }
 
-func TestGoAPIHasNoIncompatibleChange(t *testing.T) {
+// changeSubject matches the start of apidiff's message: a package, a name, and perhaps a member of that.
+var changeSubject = regexp.MustCompile(`^(?:\.(/[\w/]+)\.)?\(?\*?(\w+)[^:]*:`)
+
+// breaksDocumentedName reports whether a message of apidiff is about one of the names.
+func breaksDocumentedName(message string, names sets.Set[string]) bool {
+	if removed, ok := strings.CutPrefix(message, "package "); ok {
+		prefix := strings.TrimSuffix(removed, ": removed") + "."
+		return slices.ContainsFunc(names.UnsortedList(), func(name string) bool { return strings.HasPrefix(name, prefix) })
+	}
+	subject := changeSubject.FindStringSubmatch(message)
+	return subject == nil || names.Has(modulePath+subject[1]+"."+subject[2])
+}
+
+func TestDocumentedGoAPIHasNoUnannouncedBreak(t *testing.T) {
 	t.Parallel()
-	before, after := importablePackages(t, released), importablePackages(t, current)
+	before, after := documentedAPI(t, released), documentedAPI(t, current)
+	names := documentedNames(before)
+	for message, want := range map[string]bool{
+		"ProducerOptions.Queue: removed":                         true,
+		"(*Producer).Submit: removed":                            true,
+		"./client.(*Client).Flow: removed":                       true,
+		"./runtime/transport.Authenticator.Renew: added":         true,
+		"./runtime/protocol.Output.Body: removed":                true,
+		"package " + modulePath + "/runtime/queue: removed":      true,
+		"./runtime/delivery.(*Controller).MayRetry: removed":     false,
+		"package " + modulePath + "/runtime/simulation: removed": false,
+	} {
+		if got := breaksDocumentedName(message, names); got != want {
+			t.Errorf("%q counts as a break: %t, want %t", message, got, want)
+		}
+	}
+
 	followMovedPackages(before, after)
 	followMovedTypes(before, after)
-	changes := apidiff.ModuleChanges(before, after).Changes
-	// Against an older release, the exports of the releases since then would count as new.
-	if released.isLatestRelease(t) {
-		for _, name := range unlistedExports(after, changes, allowedExports) {
-			t.Errorf("%s is a new export of a plumbing package; move it under internal/, or add it to allowedExports with a reason", name)
+	var breaks []string
+	for _, change := range apidiff.ModuleChanges(before, after).Changes {
+		if !change.Compatible && breaksDocumentedName(change.Message, names) {
+			breaks = append(breaks, change.Message)
 		}
 	}
-	for _, change := range changes {
-		allowed := released.isFirstRelease() &&
-			slices.ContainsFunc(allowedChanges, func(prefix string) bool { return strings.HasPrefix(change.Message, prefix) })
-		if !change.Compatible && !allowed {
-			t.Error(change.Message)
-		}
-	}
+	expectAnnounced(t, breaks)
 }

@@ -1,3 +1,3 @@
-// Package compat compares this tree with a released one, as test/README.md describes.
-// `make compat` builds both trees and runs the tests.
+// Package compat checks the promises of docs/reference/compatibility.md, as test/README.md describes.
+// `make compat` runs the tests, and `make compat-sample` records the stored data of a release.
 package compat

@@ -3,19 +3,20 @@
 package compat
 
 import (
+	"bytes"
 	"flag"
 	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
+	"github.com/workpulling/workpulling/config/crd"
+	"github.com/workpulling/workpulling/internal/app/cli"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
 
-// tree is the root of a source tree whose programs are built into bin.
+// tree is the root of a source tree.
 type tree string
 
 var (
@@ -32,48 +33,15 @@ func (r tree) read(t *testing.T, name string) []byte {
 	return data
 }
 
-// isFirstRelease reports whether the tree is that of 6f75045, which has no client package, exports or job
-// features.
-func (r tree) isFirstRelease() bool {
-	_, err := os.Stat(r.path("client"))
-	return err != nil
-}
-
-// isEarlyRelease reports whether the tree is that of 6f75045 or f4f183ce, which have no SDKs, batches
-// or format 5.
-func (r tree) isEarlyRelease() bool {
-	_, err := os.Stat(r.path("sdk"))
-	return err != nil
-}
-
-// hasTasksAndIntents reports whether the tree is that of 83b9bf36 or later.
-func (r tree) hasTasksAndIntents() bool {
-	_, err := os.Stat(r.path("docs/guides/tasks.md"))
-	return err == nil
-}
-
-// hasSchedules reports whether the tree is that of 7f32ab11 or later, which also has summaries,
-// Go tasks and the Celery transport.
-func (r tree) hasSchedules() bool {
-	_, err := os.Stat(r.path("docs/guides/schedules.md"))
-	return err == nil
-}
-
-// hasHistory reports whether the tree is that of 0.6.0 or later, which keeps logs and inputs.
-func (r tree) hasHistory() bool {
-	_, err := os.Stat(r.path("internal/base/history"))
-	return err == nil
-}
-
-// isLatestRelease reports whether the tree is the Makefile's default. Its directory is named after its commit.
-func (r tree) isLatestRelease(t *testing.T) bool {
-	latest := regexp.MustCompile(`(?m)^RELEASE \?= (\S+)$`).FindSubmatch(current.read(t, "Makefile"))
-	if latest == nil {
-		t.Fatal("the Makefile names no release; set RELEASE there to a version")
+// buildProgram compiles files of testdata against the tree's module, and returns the program's path.
+func (r tree) buildProgram(t *testing.T, files ...string) string {
+	program := absolute(t, r.path("bin/compat-"+files[0]))
+	args := []string{"build", "-C", string(r), "-ldflags", "-s -w", "-o", program}
+	for _, name := range files {
+		args = append(args, absolute(t, "testdata/"+name+".go"))
 	}
-	dir, err := exec.CommandContext(t.Context(), current.path("hack/released.sh"), string(latest[1])).Output()
-	must(t, err)
-	return filepath.Base(string(r)) == filepath.Base(strings.TrimSpace(string(dir)))
+	outputOf(t, exec.CommandContext(t.Context(), "go", args...))
+	return program
 }
 
 func must(t *testing.T, err error) {
@@ -83,11 +51,47 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestMain(m *testing.M) {
-	if dir := os.Getenv(effectsVariable); dir != "" {
-		log.Fatal(serveApp(dir))
+func absolute(t *testing.T, path string) string {
+	t.Helper()
+	path, err := filepath.Abs(path)
+	must(t, err)
+	return path
+}
+
+func outputOf(t *testing.T, cmd *exec.Cmd) []byte {
+	t.Helper()
+	var messages bytes.Buffer
+	cmd.Stderr = &messages
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, &messages)
 	}
-	flag.StringVar((*string)(&released), "release", "", "the released tree")
+	return output
+}
+
+// programVariable makes the test binary act as this tree's program `workpulling`.
+const programVariable = "COMPAT_AS_WORKPULLING"
+
+// liftRetentionLimits lets a flow keep ids and results for longer than its CRD allows, so that a sample
+// does not expire. It turns the limits into comments, in place, because the validator already has the slice.
+func liftRetentionLimits() {
+	lifted := crd.WorkPullingFlow
+	for _, limit := range []string{"maximum: 604800\n", "maximum: 31536000\n"} {
+		lifted = bytes.ReplaceAll(lifted, []byte(limit), []byte("#"+limit[1:]))
+	}
+	copy(crd.WorkPullingFlow, lifted)
+}
+
+func TestMain(m *testing.M) {
+	switch {
+	case len(os.Args) == 4 && os.Args[1] == appCommand:
+		log.Fatal(serveApp(appMode(os.Args[2]), os.Args[3]))
+	case os.Getenv(programVariable) != "":
+		liftRetentionLimits()
+		cli.Main("")
+		return
+	}
+	flag.StringVar((*string)(&released), "release", "", "the released tree, as hack/released.sh prints it")
 	if flag.Parse(); released == "" {
 		log.Fatal("-release is not set; run `make compat`")
 	}

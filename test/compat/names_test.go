@@ -21,7 +21,7 @@ import (
 // lister returns one kind of public name of a tree.
 type lister func(*testing.T, tree) []string
 
-func TestReleasedNamesAreStillPresent(t *testing.T) {
+func TestDocumentedNamesAreStillPresent(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		kind    string
@@ -32,7 +32,7 @@ func TestReleasedNamesAreStillPresent(t *testing.T) {
 		{"headers", inSource(`"(Workpulling-[A-Za-z-]+)`), "Workpulling-Durability"},
 		{"variables", inSource(`"(WORKPULLING_[A-Z_]+)"`), "WORKPULLING_SOCKET"},
 		{"flags", flags, "workpulling rollout undo --to-revision"},
-		{"metrics", metrics, "Producer workpulling_flow_dropped_messages_total counter reason"},
+		{"metrics", metrics, "Producer counter workpulling_flow_dropped_messages_total reason"},
 		{"CRD fields", crdFields, `WorkPullingFlow/v1alpha1.spec.deletionPolicy = "Drain"`},
 		{"chart values", chartValues, "workpulling.scaler.enabled"},
 	} {
@@ -42,11 +42,8 @@ func TestReleasedNamesAreStillPresent(t *testing.T) {
 	}
 }
 
-func TestReleasedSDKNamesAreStillPresent(t *testing.T) {
+func TestDocumentedSDKNamesAreStillPresent(t *testing.T) {
 	t.Parallel()
-	if released.isEarlyRelease() {
-		t.Skip("this release has no SDKs")
-	}
 	t.Run("Python", func(t *testing.T) {
 		expectNoneRemoved(t, pythonNames, "workpulling.Client.submit(not_before=)", "workpulling.Job.attempt")
 	})
@@ -55,15 +52,29 @@ func TestReleasedSDKNamesAreStillPresent(t *testing.T) {
 	})
 }
 
-// expectNoneRemoved compares the names of both trees. The examples prove that list finds what it should.
+// expectNoneRemoved compares the names that the release's docs show with those of this tree.
+// The examples prove that list finds what it should.
 func expectNoneRemoved(t *testing.T, list lister, examples ...string) {
-	want := sets.New(list(t, released)...)
+	words := documentedWords(t)
+	want := sets.New(slices.DeleteFunc(list(t, released), func(fact string) bool { return !words.Has(nameIn(fact)) })...)
 	if !want.HasAll(examples...) {
 		t.Fatalf("the release's names do not include all of %q: %q", examples, sets.List(want))
 	}
-	for _, name := range sets.List(want.Delete(list(t, current)...)) {
-		t.Errorf("removed: %s", name)
+	var breaks []string
+	for _, fact := range sets.List(want.Delete(list(t, current)...)) {
+		breaks = append(breaks, fact+": removed")
 	}
+	expectAnnounced(t, breaks)
+}
+
+// documentedWords returns every word of the release's user docs.
+func documentedWords(t *testing.T) sets.Set[string] {
+	dirs := []string{"README.md", "charts", "examples", "docs/get-started", "docs/guides", "docs/concepts", "docs/operate", "docs/reference", "docs/runbooks"}
+	words := sets.New[string]()
+	for _, name := range slices.Concat(released.files(t, ".md", dirs...), released.files(t, "-openapi.yaml", "docs"), released.files(t, "/values.yaml", "charts")) {
+		words.Insert(word.FindAllString(string(released.read(t, name)), -1)...)
+	}
+	return words
 }
 
 func pythonNames(t *testing.T, r tree) []string {
@@ -73,18 +84,13 @@ func pythonNames(t *testing.T, r tree) []string {
 }
 
 func typeScriptNames(t *testing.T, r tree) []string {
-	sdk, err := filepath.Abs(r.path("sdk/typescript"))
-	must(t, err)
-	cmd := exec.CommandContext(t.Context(), "node", "--import", "tsx", "compat/names.ts", sdk)
+	cmd := exec.CommandContext(t.Context(), "node", "--import", "tsx", "compat/names.ts", absolute(t, r.path("sdk/typescript")))
 	cmd.Dir = current.path("sdk")
 	return outputLines(t, cmd)
 }
 
 func outputLines(t *testing.T, cmd *exec.Cmd) []string {
-	cmd.Stderr = t.Output()
-	output, err := cmd.Output()
-	must(t, err)
-	return strings.Split(string(output), "\n")
+	return strings.Split(string(outputOf(t, cmd)), "\n")
 }
 
 func matches(pattern, text string) (found []string) {
@@ -116,30 +122,26 @@ func inSource(pattern string) lister {
 	}
 }
 
-// flags asks every program for its commands and their flags.
+// flags reads the references, which `make verify` regenerates from the programs. A command's section
+// names its own flags and the shared ones that it takes.
 func flags(t *testing.T, r tree) (found []string) {
-	var visit func(command ...string)
-	visit = func(command ...string) {
-		name := strings.Join(command, " ")
-		help, err := exec.CommandContext(t.Context(), r.path("bin/"+command[0]), slices.Concat(command[1:], []string{"--help"})...).CombinedOutput()
-		options := slices.Concat(matches(`(?m)^ {2,6}(--?\w[\w-]*)`, string(help)), matches(`(?m)^  -\w, (--[\w-]+)`, string(help)))
-		if len(options) == 0 {
-			t.Fatalf("%s --help lists no flags: %v\n%s", name, err, help)
-		}
-		for _, option := range options {
-			found = append(found, name+" "+option)
-		}
-		// A list of commands has any heading, and a name and a sentence on each line.
-		for _, list := range matches(`(?m)^[A-Z][\w ]*:\n((?:  [a-z][\w-]* +[A-Z].*\n)+)`, string(help)) {
-			for _, sub := range matches(`(?m)^  (\S+)`, list) {
-				visit(append(slices.Clone(command), sub)...)
+	for page, command := range map[string]string{"docs/reference/cli.md": "workpulling", "docs/reference/operator-flags.md": "operator"} {
+		for line := range strings.Lines(string(r.read(t, page))) {
+			if heading := matches(`^#+ (workpulling .*)`, line); heading != nil {
+				command = heading[0]
+				found = append(found, command)
+			}
+			var options string
+			switch {
+			case strings.HasPrefix(line, "| `-"):
+				options = strings.Split(line, "|")[1]
+			case strings.Contains(line, "(#shared-flags)"):
+				options = line
+			}
+			for _, option := range matches("[` ](--?\\w[\\w-]*)", options) {
+				found = append(found, command+" "+option)
 			}
 		}
-	}
-	programs, err := os.ReadDir(r.path("cmd"))
-	must(t, err)
-	for _, program := range programs {
-		visit(program.Name())
 	}
 	return found
 }
@@ -152,7 +154,7 @@ func metrics(t *testing.T, r tree) (found []string) {
 			process = strings.TrimSpace(title)
 		}
 		if cells := strings.Split(line, "|"); strings.HasPrefix(line, "| `") {
-			metric := process + " " + strings.Trim(cells[1], " `") + " " + strings.TrimSpace(cells[2])
+			metric := process + " " + strings.TrimSpace(cells[2]) + " " + strings.Trim(cells[1], " `")
 			found = append(found, metric)
 			for _, label := range matches(`(\w+)`, cells[3]) {
 				found = append(found, metric+" "+label)
@@ -166,7 +168,7 @@ func metrics(t *testing.T, r tree) (found []string) {
 func crdFields(t *testing.T, r tree) (found []string) {
 	var visit func(path string, schema *apiextensionsv1.JSONSchemaProps)
 	visit = func(path string, schema *apiextensionsv1.JSONSchemaProps) {
-		found = append(found, path+" "+schema.Type)
+		found = append(found, path+" is of type "+schema.Type)
 		for _, value := range schema.Enum {
 			found = append(found, path+" = "+string(value.Raw))
 		}

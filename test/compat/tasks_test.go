@@ -4,92 +4,93 @@ package compat
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/onsi/gomega"
 
-	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
-// taskCommand returns the command for one step of a program in sdk/compat or testdata, with a tree's SDK.
-func taskCommand(t *testing.T, r tree, language, step string) []string {
-	sdk, err := filepath.Abs(r.path("sdk"))
-	must(t, err)
-	switch language {
-	case "Go":
-		return []string{r.path("bin/compat-tasks"), step}
-	case "Celery":
-		return []string{"env", "PYTHONPATH=" + sdk + "/python/src", "python3", current.path("sdk/compat/celery_tasks.py"), step}
-	case "Python":
-		return []string{"env", "PYTHONPATH=" + sdk + "/python/src", "python3", current.path("sdk/compat/tasks.py"), step}
+// taskPrograms are the programs in sdk/compat and testdata/tasks.go, with the SDKs of one tree.
+// Each uses the flow that is named like its language.
+type taskPrograms struct {
+	sdks      tree
+	goProgram string
+}
+
+func (p taskPrograms) command(t *testing.T, language string, args ...string) []string {
+	sdk, programs := absolute(t, p.sdks.path("sdk")), tree(absolute(t, current.path("sdk")))
+	python := []string{"env", "PYTHONPATH=" + sdk + "/python/src", "python3"}
+	return append(map[string][]string{
+		"go":         {p.goProgram},
+		"python":     slices.Concat(python, []string{programs.path("compat/tasks.py")}),
+		"celery":     slices.Concat(python, []string{programs.path("compat/celery_tasks.py")}),
+		"typescript": {"env", "COMPAT_SDK=" + sdk, "node", "--import", programs.path("node_modules/tsx/dist/loader.mjs"), programs.path("compat/tasks.ts")},
+	}[language], args...)
+}
+
+// pool returns the manifest of a pool that runs a flow's tasks.
+func (p taskPrograms) pool(t *testing.T, f *flow) string {
+	handler := httpHandler
+	if f.Language == "go" {
+		handler = "{stream: {}}"
 	}
-	loader := current.path("sdk/node_modules/tsx/dist/loader.mjs")
-	return []string{"env", "COMPAT_SDK=" + sdk, "node", "--import", loader, current.path("sdk/compat/tasks.ts"), step}
+	return pool(t, f, handler, p.command(t, f.Language, "work"))
 }
 
-// buildGoProgram compiles a file of testdata against a tree's module.
-func buildGoProgram(t *testing.T, r tree, name string) (path string) {
-	source, err := filepath.Abs("testdata/" + name + ".go")
-	must(t, err)
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-C", string(r), "-ldflags", "-s -w", "-o", "bin/compat-"+name, source)
-	cmd.Stderr = t.Output()
-	must(t, cmd.Run())
-	return r.path("bin/compat-" + name)
-}
-
-// runClient runs a command that submits to the installation's run.
-func (i installation) runClient(t *testing.T, command []string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testkit.Timeout)
+// runClient runs a command that submits to the installation's run or database, and returns its output.
+func (i *installation) runClient(command []string, environment ...string) []byte {
+	ctx, cancel := context.WithTimeout(i.t.Context(), 3*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Env = append(os.Environ(), "WORKPULLING_INTAKE_SOCKET="+i.socket())
-	cmd.Stderr = t.Output()
-	must(t, cmd.Run())
+	cmd.Env = slices.Concat(os.Environ(), environment, []string{"WORKPULLING_INTAKE_SOCKET=" + runtest.Socket(i.data()), "DATABASE_URL=" + i.dsn})
+	return outputOf(i.t, cmd)
 }
 
-// A task's payload and result are stored data, whose format the SDK decides.
-func TestStoredTasksSurviveUpgradeAndRollback(t *testing.T) {
+// The SDK decides the format of a task's payload and result, and of its row in an outbox. This tree's
+// SDKs run the waiting tasks, which check their arguments, and read the results of all.
+func TestTasksOfEveryReleaseRun(t *testing.T) {
 	t.Parallel()
-	if !released.hasTasksAndIntents() {
-		t.Skip("this release has no tasks")
-	}
-	// Each program stores this many jobs.
-	jobs := map[string]int{"Python": 1, "TypeScript": 1}
-	if released.hasSchedules() {
-		jobs["Go"] = 4
-		jobs["Celery"] = 2
-		buildGoProgram(t, released, "tasks")
-		buildGoProgram(t, current, "tasks")
-	}
-	for language, count := range jobs {
-		for name, h := range map[string]handover{
-			"of the release": {writer: released, reader: current},
-			"of this tree":   {writer: current, reader: released},
-		} {
-			t.Run(language+" "+name, func(t *testing.T) {
-				t.Parallel()
-				flow := install(t, "Local")
-				flow.spec = "results: {retentionSeconds: 3600}\n  redelivery: {maxAttempts: 1}"
-				flow.app = taskCommand(t, h.reader, language, "work")
-				if language == "Go" {
-					flow.handler = "{stream: {}}"
-				}
-				r := flow.start(t, h.writer, 0)
-				r.call(http.MethodGet, "status", nil, "") // Connect needs the flow's socket
-				flow.runClient(t, taskCommand(t, h.writer, language, "submit"))
-				r.stop(os.Kill)
-
-				r = flow.start(t, h.reader, 1)
-				defer r.stop(os.Interrupt)
-				r.call(http.MethodGet, "status", nil, "")
-				flow.runClient(t, taskCommand(t, h.reader, language, "check"))
-				flow.runClient(t, taskCommand(t, h.writer, language, "check"))
-				gomega.NewWithT(t).Expect(contentsOf(t, flow.export(t, h.reader)).Records).To(gomega.HaveLen(count), "a repeat was stored")
-			})
+	programs := taskPrograms{current, current.buildProgram(t, "tasks")}
+	forEachRelease(t, func(t *testing.T, release string) {
+		s := unpack(t, release, postgreSQL)
+		s.flows = slices.DeleteFunc(s.flows, func(f *flow) bool { return f.Language == "" })
+		if len(s.flows) == 0 {
+			return
 		}
+		i := s.restore(t)
+		var manifests []string
+		for _, f := range s.flows {
+			manifests = append(manifests, programs.pool(t, f))
+			if f.Outbox != "" {
+				manifests = append(manifests, fmt.Sprintf(secretManifest, f.Name+"-outbox", i.dsn), "\n"+f.Outbox+"---")
+			}
+		}
+		r := i.start(manifests...)
+		for _, f := range s.flows {
+			i.runClient(programs.command(t, f.Language, "check"))
+			for _, id := range f.OutboxJobs {
+				r.eventually(func() error { _, err := r.answer(f, jobPath(id)); return err }).Should(gomega.Succeed())
+				r.awaitState(f, confirmed, id)
+			}
+			r.expectNoTaskWasStoredAgain(s, f)
+		}
+	})
+}
+
+// expectNoTaskWasStoredAgain checks that the submissions of the step check were repeats.
+func (r *run) expectNoTaskWasStoredAgain(s sample, f *flow) {
+	want := len(s.exported(r.t, f).Records) + len(f.OutboxJobs)
+	if f.Language == "celery" {
+		want++ // the second task of the waiting chain
+	}
+	if got := len(contentsOf(r.t, r.call(f, http.MethodGet, "export")).Records); got != want {
+		r.t.Errorf("%s has %d jobs, want %d", f.Name, got, want)
 	}
 }

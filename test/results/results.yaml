@@ -381,15 +381,8 @@ nightly: |
   | examples | Passed | 12 | 2147801e6367 |
   | monitoring | Passed | 3 | df951fe3d14e |
   | install | Passed | 19 | b102547ff97b |
-  | compat | Passed | 2 | b408938353fd |
-  | compat-first-release | Passed | 4 | df951fe3d14e |
-  | compat-second-release | Passed | 6 | df951fe3d14e |
-  | compat-third-release | Passed | 5 | df951fe3d14e |
-  | compat-fourth-release | Passed | 3 | 9d921d9136a4 |
-  | compat-fifth-release | Passed | 2 | 9d921d9136a4 |
-  | upgrade | Passed | 13 | 212fcc7af26c |
-  | upgrade-first-release | Passed | 12 | 47e3f7ed7a81 |
-  | upgrade-fifth-release | Not run | | |
+  | compat | Not run | | |
+  | upgrade | Not run | | |
   | oldest-kubernetes | Passed | 24 | 52ea9f10c20a |
   | helm4 | Passed | 15 | 52fa7983b211 |
   | microbench | Passed | 11 | f1e751ee6433 |

@@ -125,7 +125,6 @@ func TestSubmittersFollowTheirJobsThroughTheTree(t *testing.T) {
 	edit(t, dir, local.Check)
 }
 
-// test/compat does this with the real release.
 func TestWhatTheFirstReleaseLeavesBehindIsIgnoredAndRemoved(t *testing.T) {
 	dir := t.TempDir()
 	q, epoch := failedJobs(t, dir)

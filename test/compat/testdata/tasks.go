@@ -11,6 +11,13 @@ import (
 	"github.com/workpulling/workpulling"
 )
 
+const flow = "go"
+
+var jobs = map[string][]string{"finish": {"finished"}, "submit": {"waiting"}, "check": {"finished", "waiting"}}
+
+// insertIntoOutbox is set by outbox.go. submit returns the job's id.
+var insertIntoOutbox func(ctx context.Context, submit func(workpulling.Submitter) string)
+
 type order struct {
 	Due   time.Time `json:"due"`
 	Wait  time.Duration
@@ -37,7 +44,7 @@ func main() {
 	}
 }
 
-// echo defines a task that takes and returns value. In the steps submit and check, it also submits it.
+// echo defines a task that takes and returns value. In every step but work, it also submits it.
 func echo[T any](ctx context.Context, name string, value T) workpulling.AnyTask {
 	expect := func(got T) {
 		if !reflect.DeepEqual(got, value) {
@@ -48,18 +55,24 @@ func echo[T any](ctx context.Context, name string, value T) workpulling.AnyTask 
 		expect(in)
 		return in, nil
 	})
-	if os.Args[1] == "work" {
-		return task
-	}
-	client, err := workpulling.Connect(ctx, "orders")
-	must(err)
-	defer client.Close()
-	handle, err := task.WithID(name).Submit(ctx, client, value)
-	must(err)
-	if os.Args[1] == "check" {
-		result, err := handle.Result(ctx)
+	submit := func(to workpulling.Submitter, job string) workpulling.Handle[T] {
+		handle, err := task.WithID(job+"-"+name).Submit(ctx, to, value)
 		must(err)
-		expect(result)
+		return handle
+	}
+	if _, isBinary := any(value).([]byte); os.Args[1] == "outbox" && !isBinary { // an outbox takes only text
+		insertIntoOutbox(ctx, func(outbox workpulling.Submitter) string { return submit(outbox, "row").ID })
+	}
+	for _, job := range jobs[os.Args[1]] {
+		client, err := workpulling.Connect(ctx, flow)
+		must(err)
+		handle := submit(client, job)
+		if os.Args[1] != "submit" {
+			result, err := handle.Result(ctx)
+			must(err)
+			expect(result)
+		}
+		client.Close()
 	}
 	return task
 }
