@@ -118,11 +118,11 @@ func TestPagesThatTheChartNamesExist(t *testing.T) {
 	}
 }
 
-func TestOnlyUpgradingNamesOlderReleases(t *testing.T) {
+func TestTheManualNamesNoOlderRelease(t *testing.T) {
 	older := regexp.MustCompile(`(?i)(first|older|earlier)\s+release|6f75045|f4f183ce|1cc25848|83b9bf36|7f32ab11|e8c746a0|0528bef7`)
 	for _, page := range glob(t, "README.md", "docs/get-started/*.md", "docs/guides/*.md", "docs/concepts/*.md", "docs/operate/*.md", "docs/design/*.md") {
 		if found := older.FindString(relativeLink.ReplaceAllString(prose(t, page), "")); found != "" {
-			t.Errorf("%s says %q; move that to UPGRADING.md", page, found)
+			t.Errorf("%s says %q; move that to the changelog", page, found)
 		}
 	}
 }
