@@ -301,6 +301,10 @@ class Aliased(pydantic.BaseModel):
     user_id: int = pydantic.Field(default=0, serialization_alias="userId")
 
 
+class ReadByAlias(pydantic.BaseModel):
+    user_id: int = pydantic.Field(default=0, validation_alias="userId")
+
+
 class Embedded(pydantic.BaseModel):
     text: pydantic.Json[dict]
 
@@ -329,7 +333,6 @@ class Normalised(pydantic.BaseModel):
 @pytest.mark.parametrize(
     ("model", "want"),
     [
-        (Aliased(user_id=7), {"userId": 7}),
         (Anything(value=NOON), {"Value": "2030-01-02T12:00:00Z"}),
         (Anything(value=Member()), {"Value": {"name": "ana", "level": 1}}),
         (Embedded(text='{"a":1}'), {"text": '{"a":1}'}),
@@ -337,7 +340,6 @@ class Normalised(pydantic.BaseModel):
         (Computed(number=1), {"number": 1, "twice": 2}),
         (Hiding(token="hunter2"), {"name": "ana"}),
         (Invoice(customer=Hiding(token="hunter2")), {"customer": {"name": "ana"}}),
-        (Normalised(path="a"), {"path": "/srv/a"}),
         (Revealed(token="hunter2"), {"token": "hunter2"}),
         (Login(token=""), {"token": ""}),
     ],
@@ -379,12 +381,10 @@ def test_data_that_json_would_lose_is_refused_on_every_way(value, fault):
         assert re.search(fault, str(outcome.error))
 
 
-def test_a_handler_rejects_a_key_that_its_model_writes_but_does_not_read():
-    def handler(payload: list[Aliased]):
-        return payload[0].user_id
-
-    assert "writes userId, but does not read it" in str(run_job(worker(handler), [Aliased(user_id=7)]).error)
-    assert run_job(worker(handler), [{"user_id": 7}]).result == 7
+@pytest.mark.parametrize("model", [Aliased(user_id=7), ReadByAlias(userId=7), Normalised(path="a")])
+def test_a_model_that_would_read_its_json_as_another_value_is_refused(model):
+    with pytest.raises(TypeError, match=rf"{type(model).__name__}\.\w+ would arrive with another value; .* model_dump"):
+        Client("f").submit([model])
 
 
 def test_a_payload_keeps_a_path_and_a_byte_order_mark(tmp_path):

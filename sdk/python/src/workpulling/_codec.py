@@ -157,24 +157,6 @@ def _as_json(outer: type) -> Decoder:
     return decoder
 
 
-def _output_aliases(schema: object) -> Iterator[str]:
-    """Yields the keys under which the models of a Pydantic schema write a field, but may not read it."""
-    if isinstance(schema, dict):
-        alias = schema.get("serialization_alias")
-        if isinstance(alias, str) and alias != schema.get("validation_alias"):
-            yield alias
-        schema = list(schema.values())
-    if isinstance(schema, list | tuple):
-        for member in schema:
-            yield from _output_aliases(member)
-
-
-def _keys_in(text: str | bytes) -> set[str]:
-    keys: set[str] = set()
-    json.loads(text, object_hook=keys.update)
-    return keys
-
-
 def _as_model(annotation: Any) -> Decoder:
     try:
         import pydantic
@@ -184,16 +166,6 @@ def _as_model(annotation: Any) -> Decoder:
         raise TypeError(f"a payload of type {annotation} needs Pydantic 2; install it, or take a dict") from None
     except pydantic.PydanticSchemaGenerationError:
         raise TypeError(f"no payload can be checked as {annotation}; take a list, a dict or bytes") from None
-    output_aliases = set(_output_aliases(adapter.core_schema))
-
-    def from_json(text: str) -> object:
-        value = adapter.validate_json(text)
-        # A submitter with the same model writes these keys, and the fields would silently take their defaults.
-        if output_aliases and (sent := output_aliases & _keys_in(text)):
-            read = _keys_in(adapter.dump_json(value, by_alias=True, exclude_unset=True, warnings=False))
-            if ignored := sent - read:
-                raise ValueError(f"its model writes {min(ignored)}, but does not read it; make that the field's alias")
-        return value
 
     def decoder(body: bytes, content_type: str) -> object:
         text = _text(body, content_type)
@@ -205,7 +177,7 @@ def _as_model(annotation: Any) -> Decoder:
                 except pydantic.ValidationError:
                     if not text.lstrip().startswith(("{", "[")):
                         raise
-            return from_json(text)
+            return adapter.validate_json(text)
         except pydantic.ValidationError as error:
             faults = (": ".join(filter(None, (".".join(map(str, e["loc"])), e["msg"]))) for e in error.errors())
             raise ValueError("; ".join(faults)) from None

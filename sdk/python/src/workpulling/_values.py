@@ -182,24 +182,28 @@ class Converter:
 
 
 def _plain_in_payload(value: Any) -> object:
-    """Is _codec.plain, but prefers the JSON that a Pydantic model can read back."""
+    """Is _codec.plain, but checks that a handler with the same Pydantic model receives an equal one, or none."""
     written = _codec.plain(value)
-    if not is_model(value) or _is_readable(value, written):
+    if not is_model(value):
         return written
-    # Only now, because another dump would make the repeat of a stored job a different job.
-    with contextlib.suppress(ValueError):
+    arrived = _read_back(value, written)
+    if arrived is None:
+        # Only now, because another dump would make the repeat of a stored job a different job.
         other = value.model_dump(mode="json", by_alias=True, round_trip=True)
-        if _is_readable(value, other):
-            return other
-    return written  # for a worker with another model, or in another language
+        arrived = _read_back(value, other)
+        if arrived is None:
+            return written  # for a worker with another model, or in another language
+        written = other
+    if fault := difference(value, arrived, type(value).__name__, as_declared=True):
+        raise _codec.ValueChanged(f"{fault}; check the model's aliases and validators, or submit its model_dump()")
+    return written
 
 
-def _is_readable(model: Any, written: object) -> bool:
-    try:
-        type(model).model_validate_json(_codec.to_json(written))
-    except Exception:  # a model's own validators can raise anything
-        return False
-    return True
+def _read_back(model: Any, written: object) -> object:
+    """Returns None if the model refuses the JSON."""
+    with contextlib.suppress(Exception):  # a model's own validators can raise anything
+        return type(model).model_validate_json(_codec.to_json(written))
+    return None
 
 
 _payload_encoder = _codec.json_encoder(_plain_in_payload)
