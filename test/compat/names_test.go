@@ -154,7 +154,11 @@ func metrics(t *testing.T, r tree) (found []string) {
 			process = strings.TrimSpace(title)
 		}
 		if cells := strings.Split(line, "|"); strings.HasPrefix(line, "| `") {
-			metric := process + " " + strings.TrimSpace(cells[2]) + " " + strings.Trim(cells[1], " `")
+			kind := strings.TrimSpace(cells[2])
+			if strings.Contains(kind, " ") { // the table describes a label's values, and its text may change
+				kind = "value"
+			}
+			metric := process + " " + kind + " " + strings.Trim(cells[1], " `")
 			found = append(found, metric)
 			for _, label := range matches(`(\w+)`, cells[3]) {
 				found = append(found, metric+" "+label)
