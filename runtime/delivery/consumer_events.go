@@ -75,6 +75,9 @@ type (
 		Run RunID
 		By  time.Duration
 	}
+	// RestartTimeout says that the app has not begun the job yet, so its time counts from now. It has no
+	// effect once the handler has declared limits or extended its timeout.
+	RestartTimeout struct{ Run RunID }
 	// SaveCheckpoint asks to store at most protocol.MaxCheckpointBytes for the job's next attempt. It
 	// replaces an unanswered checkpoint of the run. CheckpointAnswered follows within 30 s.
 	SaveCheckpoint struct {
@@ -121,6 +124,7 @@ func (FromController) consumerEvent()      {}
 func (HandlerDone) consumerEvent()         {}
 func (HandlerProgress) consumerEvent()     {}
 func (ExtendTimeout) consumerEvent()       {}
+func (RestartTimeout) consumerEvent()      {}
 func (SaveCheckpoint) consumerEvent()      {}
 func (QueueCheckpoint) consumerEvent()     {}
 func (AppReady) consumerEvent()            {}

@@ -46,6 +46,17 @@ func (g *ConsumerGroup) DeclareLimits(now Now, id RunID, limits TaskLimits) (war
 	return warning, true
 }
 
+func (c *Consumer) restartTimeout(now Now, r *run) {
+	hasBegun := r.declared != nil || r.extended || r.outcome != nil
+	if hasBegun || r.abandoned || r.cancelled {
+		return
+	}
+	r.startedAt = now
+	if r.timeout.armed() {
+		c.timers.set(r.timeout, now+r.limit)
+	}
+}
+
 func (r *run) declaresLongerTimeout() bool { return r.limit > 0 && r.declared.Timeout > r.limit }
 
 // timeoutReason says whose timeout the handler has just passed.

@@ -141,6 +141,38 @@ func TestTaskLimitsSetOnlyTheFirstDeadline(t *testing.T) {
 	}
 }
 
+func TestATimeoutRestartsOnlyBeforeTheJobHasBegun(t *testing.T) {
+	const waited = 5 * time.Second
+	declare := func(r featureRig) { r.group.DeclareLimits(r.now, 1, TaskLimits{Timeout: 10 * time.Second}) }
+	for name, c := range map[string]struct {
+		before, after func(featureRig)
+		want          time.Duration
+	}{
+		"the pool's":     {want: waited + time.Minute},
+		"the task's":     {after: declare, want: waited + 10*time.Second},
+		"once declared":  {before: declare, want: 10 * time.Second},
+		"once extended":  {before: func(r featureRig) { r.step(ExtendTimeout{Run: 1, By: time.Hour}) }, want: time.Hour},
+		"once cancelled": {before: func(r featureRig) { r.group.run(1).cancelled = true }, want: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := featureRig{newGroupRig(t, concurrency(1), "f").up("f")}
+			r.deliver("f", "job")
+			start := r.now
+			if c.before != nil {
+				c.before(r)
+			}
+			for r.now < start+waited {
+				r.beat(time.Second, "f")
+			}
+			r.step(RestartTimeout{Run: 1})
+			if c.after != nil {
+				c.after(r)
+			}
+			r.want("deadline", c.want, r.group.run(1).timeout.at-start)
+		})
+	}
+}
+
 func TestALongerTaskTimeoutIsAnExtension(t *testing.T) {
 	for name, c := range map[string]struct {
 		declared  []time.Duration

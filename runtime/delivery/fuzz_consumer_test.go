@@ -369,7 +369,8 @@ func (w *fuzzedConsumer) act() {
 		run := RunID(1 + s.below(8))
 		w.step([]ConsumerEvent{
 			HandlerProgress{Run: run}, ExtendTimeout{Run: run, By: s.pause()}, SaveCheckpoint{Run: run}, QueueCheckpoint{Run: run, Wait: time.Second},
-		}[s.below(4)])
+			RestartTimeout{Run: run},
+		}[s.below(5)])
 	case conCheckpointAck:
 		w.hear(f, protocol.CheckpointAck{BindingID: f.binding, CheckpointID: uint64(s.below(4))})
 	default:

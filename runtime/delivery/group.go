@@ -108,6 +108,10 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 		if r := g.run(ev.Run); r != nil {
 			r.consumer.extendTimeout(now, r, ev.By)
 		}
+	case RestartTimeout:
+		if r := g.run(ev.Run); r != nil {
+			r.consumer.restartTimeout(now, r)
+		}
 	case SaveCheckpoint:
 		if r := g.run(ev.Run); r != nil {
 			r.consumer.saveCheckpoint(now, r, ev.Data)

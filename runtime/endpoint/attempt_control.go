@@ -100,6 +100,13 @@ func (t Attempt) ExtendTimeout(by time.Duration) {
 	}
 }
 
+// RestartTimeout is delivery.RestartTimeout for this attempt.
+func (t Attempt) RestartTimeout() {
+	if t.a != nil {
+		t.post(delivery.RestartTimeout{Run: t.a.run})
+	}
+}
+
 // DeclareLimits applies the limits of the job's task to this attempt, and returns once they hold. The
 // results are those of delivery.ConsumerGroup.DeclareLimits. The worker also logs the warning.
 func (t Attempt) DeclareLimits(limits delivery.TaskLimits) (warning string, ok bool) {

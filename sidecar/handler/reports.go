@@ -177,6 +177,8 @@ type progressReport struct {
 	Percent              *float64 `json:"percent"`
 	Message              *string  `json:"message"`
 	ExtendTimeoutSeconds float64  `json:"extendTimeoutSeconds"`
+	// Waiting says that the app has not begun the job yet, as while the Python SDK starts a process for it.
+	Waiting bool `json:"waiting"`
 }
 
 func parseProgress(body io.Reader) (report progressReport, err error) {
@@ -205,6 +207,9 @@ func (s *reportServer) postProgress(w http.ResponseWriter, r *http.Request) {
 	}
 	control := endpoint.AttemptOf(request.ctx)
 	control.UpdateProgress(report.Percent, report.Message)
+	if report.Waiting {
+		control.RestartTimeout()
+	}
 	if report.ExtendTimeoutSeconds > 0 {
 		control.ExtendTimeout(time.Duration(report.ExtendTimeoutSeconds * float64(time.Second)))
 	}

@@ -59,8 +59,7 @@ func TestOneTaskCannotHurtTheOthers(t *testing.T) {
 	job(hanging[0]).Should(HaveField("Reason", ContainSubstring("timeout")))
 
 	// The next one needs the slot of the hung job, so its success shows that the process was killed.
-	confirmed, waitedForProcess := HaveField("Outcome", "confirmed"), HaveField("Reason", ContainSubstring("no process ready"))
-	succeededAtOnce := And(HaveField("Attempts", 0), HaveField("History", And(ContainElement(confirmed), HaveEach(Or(confirmed, waitedForProcess)))))
+	succeededAtOnce := And(HaveField("Attempts", 0), HaveField("History", ConsistOf(HaveField("Outcome", "confirmed"))))
 	job(submit(1, "healthy", arguments{})[0]).Should(succeededAtOnce)
 	g.Expect(lock.Close()).To(Succeed())
 

@@ -21,7 +21,7 @@ import socket
 import sys
 import threading
 import time
-from typing import NamedTuple, NoReturn
+from typing import NoReturn
 from urllib.parse import urlsplit
 
 from . import _guard, _interpreter
@@ -39,10 +39,9 @@ _CHECK_SECONDS = 0.5
 _TIMEOUT_GRACE = 2  # the sidecar can restart the whole worker 5 s after a task's timeout
 _CANCEL_GRACE = 10
 _EXIT_GRACE = 5
-# A job's timeout runs while it waits for a child. After more than a moment, it is therefore delayed to start anew.
-_MAX_WAIT_SECONDS = 0.1
-# Until then it keeps its slot, or a backlog would pass through in a tight loop. A pool's shortest timeout is a second.
-_MAX_HOLD_SECONDS = 0.5
+# A job that has waited this long for a child gets its whole timeout again. A pool's shortest timeout is a second.
+_UNCOUNTED_WAIT_SECONDS = 0.02
+_RESTART_TIMEOUT_SECONDS = 0.25
 _SLOW_START_SECONDS = 30
 _MAX_BACKOFF_SECONDS = 30
 _RUNS_AGAIN = (
@@ -51,10 +50,25 @@ _RUNS_AGAIN = (
 )
 
 
-class _Request(NamedTuple):
+@dataclasses.dataclass(eq=False)
+class _Request:
     sidecar: Stream
     message: Message
     arrived: float
+    timeout_began: float
+
+    def restart_timeout(self) -> bool:
+        """Tells the sidecar that the job has not begun, and returns whether it is still to run here."""
+        self.timeout_began = time.monotonic()
+        with contextlib.suppress(OSError, ValueError, http.client.HTTPException):
+            status, body = _post(self, "progress", b'{"waiting": true}')
+            if status == http.HTTPStatus.OK:
+                state = json.loads(body)
+                return not (state["cancelled"] or state.get("draining"))
+        return False
+
+    def delay(self) -> None:
+        self.sidecar.send(_own_answer(503, "the worker has no process ready for the job", (b"retry-after", b"1")))
 
 
 @dataclasses.dataclass
@@ -118,7 +132,8 @@ class Supervisor:
                 self._step()
             faulthandler.dump_traceback_later(_EXIT_GRACE, exit=True, file=2)  # limits the program's own cleanup
         finally:
-            self._delay_waiting(math.inf)
+            for request in self._waiting:
+                request.delay()
             self._close_sockets()
             threading.Thread(target=exit_after_main_thread, daemon=True).start()
 
@@ -135,14 +150,15 @@ class Supervisor:
         self._first_start_seconds = time.monotonic() - began
 
     def _step(self) -> None:
-        wait_ends = self._waiting[0].arrived + _MAX_HOLD_SECONDS if self._waiting else math.inf
+        wait_ends = min((r.timeout_began + _RESTART_TIMEOUT_SECONDS for r in self._waiting), default=math.inf)
         for key, _ in self._selector.select(min(self._next_check, wait_ends) - time.monotonic()):
             key.data()
         now = time.monotonic()
         if self._shutdown_at is None:
             self._dispatch(now)
             self._start_missing_children(now)
-        self._delay_waiting(now - _MAX_HOLD_SECONDS)
+        if now >= wait_ends:
+            self._hold_waiting(now)
         if now >= self._next_check:
             for child in self._children.values():
                 self._check(child, now)
@@ -159,24 +175,32 @@ class Supervisor:
         if answer := answer_unless_job(method, message.headers, local=True):
             peer.send(encode(answer))
         else:
-            self._waiting.append(_Request(peer, message, time.monotonic()))
+            now = time.monotonic()
+            self._waiting.append(_Request(peer, message, arrived=now, timeout_began=now))
 
-    def _delay_waiting(self, arrived_before: float) -> None:
-        while self._waiting and self._waiting[0].arrived <= arrived_before:
-            delay = _own_answer(503, "the worker has no process ready for the job", (b"retry-after", b"1"))
-            self._waiting.popleft().sidecar.send(delay)
+    def _hold_waiting(self, now: float) -> None:
+        """Keeps the jobs while a child is on its way. Otherwise another worker may be able to run them sooner."""
+        starts_fail = self._backoff > 1
+        expects_child = self._shutdown_at is None and not starts_fail
+        longest_wait = _SLOW_START_SECONDS + 2 * self._first_start_seconds
+        for request in list(self._waiting):
+            may_wait = expects_child and now - request.arrived < longest_wait
+            if not (may_wait and request.restart_timeout()):
+                self._waiting.remove(request)
+                request.delay()
 
     def _dispatch(self, now: float) -> None:
         for child in self._children.values():
-            if not child.free:
-                continue
-            self._delay_waiting(now - _MAX_WAIT_SECONDS)
-            if not self._waiting:
-                return
-            child.request = self._waiting.popleft()
-            child.tail.write(0, b"")  # it has the previous job's lines
-            child.sent_tail = None
-            child.stream.send(child.request.message.raw)
+            while child.free and self._waiting:
+                request = self._waiting.popleft()
+                has_waited = now - request.timeout_began > _UNCOUNTED_WAIT_SECONDS
+                if has_waited and not request.restart_timeout():
+                    request.delay()
+                    continue
+                child.request = request
+                child.tail.write(0, b"")  # it has the previous job's lines
+                child.sent_tail = None
+                child.stream.send(request.message.raw)
 
     def _count_jobs(self) -> None:
         """Needs no limit, because the sidecar sends at most spec.concurrency jobs at once."""
