@@ -8,13 +8,14 @@ from test_client import intake
 from test_hooks import as_async
 from test_worker import JOB, post
 
-from workpulling import App, Client, batched_worker, worker
+from workpulling import App, Client, Reject, batched_worker, worker
 from workpulling.testing import capture
 
 flask = pytest.importorskip("flask")
 
 import flask_sqlalchemy  # noqa: E402
 import sentry_sdk  # noqa: E402
+import sqlalchemy.orm  # noqa: E402
 from opentelemetry import trace  # noqa: E402
 from opentelemetry.sdk.trace import TracerProvider  # noqa: E402
 
@@ -62,6 +63,33 @@ def test_a_job_has_its_own_flask_context_with_the_values_of_startup(kind, site):
     assert post(app, content=b"unpaid").status_code == 500
     assert post(app, content=b"paid").json() == [{"model": "large"}, 1]
     assert closed == [(["user"], ValueError), (["user"], type(None))]
+
+
+@pytest.mark.parametrize("kind", ["plain", "batched"])
+@pytest.mark.parametrize("use", ["add", "flush", "execute"])
+@pytest.mark.parametrize("begun_at_import", [False, True])
+def test_the_next_job_does_not_commit_what_a_failed_one_left_in_a_session(kind, use, begun_at_import, site):
+    with site.app_context():
+        session = sqlalchemy.orm.Session(site.db.engine)
+    if begun_at_import:
+        session.query(site.Row).count()
+
+    def add(name):
+        if use == "execute":
+            session.execute(sqlalchemy.insert(site.Row).values(name=name))
+        else:
+            session.add(site.Row(name=name))
+        if use == "flush":
+            session.flush()
+        if name == b"unpaid":
+            raise Reject
+        session.commit()
+        return session.query(site.Row).count()
+
+    app = KINDS[kind](add)
+    with session:
+        assert post(app, content=b"unpaid").status_code == 422
+        assert post(app, content=b"paid").json() == 1
 
 
 def test_a_captured_job_has_the_flask_session_of_its_test(site):

@@ -8,6 +8,7 @@ from typing import Any
 
 from ._django import django_connections
 from ._job import DEFAULT_TYPE, Job
+from ._sqlalchemy import rollback_after_failure
 from ._tracing import continued_trace
 
 Scopes = Mapping[tuple[str, str], Callable[[ModuleType, Job | None], contextlib.AbstractContextManager[object]]]
@@ -76,5 +77,9 @@ REPORTING: Scopes = {
 """These also surround the log record of a failure."""
 
 ASYNC_HANDLER: Scopes = {("flask", "has_app_context"): _flask_context}
-PLAIN_HANDLER: Scopes = {("django.db", "connections"): lambda *_: django_connections(), **ASYNC_HANDLER}
+PLAIN_HANDLER: Scopes = {
+    ("django.db", "connections"): lambda *_: django_connections(),
+    ("sqlalchemy.orm", "ORMExecuteState"): rollback_after_failure,
+    **ASYNC_HANDLER,
+}
 """These release connections, which only the handler's own thread may do."""
