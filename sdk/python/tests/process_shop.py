@@ -11,6 +11,7 @@ import signal
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from workpulling import App, current_job
@@ -107,6 +108,12 @@ def misbehave(name, fault, cleanup=0):
 @app.task(attempts=1, timeout=2)
 def time_out(name, fault):
     misbehave(name, fault)
+
+
+@app.task
+def wait_in_a_thread():
+    with ThreadPoolExecutor() as threads:
+        threads.submit(lambda: nap.options(delay=3600).submit(0).wait()).result()
 
 
 @app.task(attempts=1, timeout=1)

@@ -15,7 +15,7 @@ import process_shop
 import pytest
 from test_run import BINARY, TIMEOUT
 
-from workpulling import Client, JobCancelled, JobFailed
+from workpulling import Client, JobCancelled, JobFailed, NotFinished
 from workpulling._httpx import httpx
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="processes need Linux")
@@ -42,8 +42,7 @@ def await_end(pids):
 
 
 def kept_log(job):
-    *delays, attempt = job.wait(TIMEOUT).details["history"]
-    assert all("no process ready" in delay["reason"] for delay in delays)
+    (attempt,) = job.wait(TIMEOUT).details["history"]
     return attempt.get("log", {}).get("text", "")
 
 
@@ -185,7 +184,7 @@ def test_a_slow_or_failing_startup_costs_no_attempt(shop):
     for name in ("startup.slow", "startup.fails", "late.end"):
         (shop.dir / name).touch()
     job = shop.submit("hold", name="late")
-    eventually(lambda: job.status().phase == "scheduled" and len(shop.notes("startups")) == 2)
+    eventually(lambda: job.status().phase == "running" and len(shop.notes("startups")) == 2)
     (shop.dir / "startup.slow").unlink()
     eventually(lambda: "the next process starts in 1 s" in shop.log())
     (shop.dir / "startup.fails").unlink()
@@ -201,10 +200,12 @@ def test_the_start_of_a_process_does_not_count_toward_a_timeout(shop):
             os.kill(shop.notes("startups")[-1], signal.SIGKILL)
             eventually(lambda: "an idle process" in shop.log())
         job = shop.submit("nap", seconds=0.7)
-        eventually(lambda job=job: job.status().phase == "scheduled")
+        eventually(lambda job=job: job.status().phase == "running")
+        with pytest.raises(NotFinished):
+            job.wait(1)
         assert len(shop.notes("startups")) == started
         (shop.dir / "import.slow").unlink()
-        assert job.result(TIMEOUT) is None
+        assert [attempt["outcome"] for attempt in job.wait(TIMEOUT).details["history"]] == ["confirmed"]
 
 
 def test_a_program_that_no_longer_starts_is_reported_once_and_costs_no_attempt(shop):
@@ -215,6 +216,11 @@ def test_a_program_that_no_longer_starts_is_reported_once_and_costs_no_attempt(s
     (shop.dir / "import.fails").unlink()
     assert [job.result(TIMEOUT) for job in jobs] == [1, 1, 1]
     assert shop.log().count("Traceback") == shop.log().count("ImportError: no such module") == 1
+
+
+def test_a_thread_of_a_job_cannot_wait_for_its_own_flow(shop):
+    with pytest.raises(JobFailed, match="must not wait for jobs of its own flow"):
+        shop.submit("wait_in_a_thread").result(TIMEOUT)
 
 
 def test_probes_and_stray_requests_need_no_process(shop):

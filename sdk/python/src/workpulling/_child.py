@@ -14,7 +14,7 @@ from ._crash_log import SharedTail, redirect_faults_from_stderr, send_faults_to
 from ._errors import Cancelled
 from ._forking import flush_reports
 from ._interpreter import Handover
-from ._job import Job, log, running
+from ._job import Job, log, only_job, running
 from ._process import restore_signals_in_children, threads
 from ._stream import END_OF_HEAD, MAX_HEADER_BYTES, encode, parse_head
 
@@ -102,6 +102,7 @@ class _Runner:
         headers, length = parse_head(await reader.readuntil(END_OF_HEAD))
         body = await reader.readexactly(length)
         self._job = job = Job(headers)
+        only_job[:] = [job]
         job._log.mirror = self._tail.write
         answer = await asyncio.create_task(self._service._serve_job(body, job))  # with its own context variables
         if job._cancelled and answer.status == 500:  # the traceback shows where a task that timed out was waiting

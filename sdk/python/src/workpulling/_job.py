@@ -230,6 +230,14 @@ class Job:
 
 
 running: contextvars.ContextVar[Job | None] = contextvars.ContextVar("workpulling.job", default=None)
+only_job: list[Job] = []
+"""Has the job of a process that runs one at a time, for the threads that the job starts."""
+
+
+def calling_job() -> Job | None:
+    """Returns the unfinished job on whose behalf the caller runs, if that is known."""
+    job = running.get() or next(iter(only_job), None)
+    return None if job is None or job._ended else job
 
 
 def current_job() -> Job:

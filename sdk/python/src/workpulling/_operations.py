@@ -27,7 +27,7 @@ from ._errors import (
     WorkpullingError,
     error_of,
 )
-from ._job import log, running
+from ._job import calling_job, log
 from ._warning import EndedJobLog, WarningLog
 
 # A connection to a lost node stays open and silent, while new ones may already reach a standby.
@@ -337,8 +337,8 @@ class Flow:
         return bool(response.json()["state"] != "stored")
 
     def _forbids_wait(self) -> bool:
-        job = running.get()
-        is_in_own_job = job is not None and job.flow == self.name and not job._ended
+        job = calling_job()
+        is_in_own_job = job is not None and job.flow == self.name
         return is_in_own_job and not self._allow_wait_in_job
 
     def check_wait(self) -> None:

@@ -14,7 +14,7 @@ from urllib.parse import quote
 from . import _codec
 from ._connection import Request, Steps
 from ._errors import IdReused, InvalidRequest, WorkpullingError
-from ._job import log, running
+from ._job import calling_job, log
 from ._limits import Duration, checked_seconds
 from ._operations import Flow, JobOptions, checked_text, job_path, option_headers
 from ._tracing import trace_headers
@@ -97,7 +97,7 @@ def submit(
 
 def _caller_has_run_before() -> bool:
     """Reports whether the calling job may have made the submission in an earlier run, and must be able to go on."""
-    job = running.get()
+    job = calling_job()
     return job is not None and (job.attempt > 1 or job.headers.get("ce-workpullingredelivered") == "true")
 
 
