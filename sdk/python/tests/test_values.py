@@ -432,6 +432,13 @@ def test_a_result_arrives_as_its_annotation_or_in_its_json_form(annotation, valu
     assert run_job(returning(annotation, value), {}).result == want
 
 
+def test_a_result_in_its_json_form_is_reported_once(caplog):
+    task = returning(dict, {"at": NOON})
+    for _ in range(2):
+        run_job(task, {})
+    assert ["result.at of type datetime would arrive as str" in text for text in caplog.messages] == [True]
+
+
 def test_an_omitted_result_names_the_change_and_the_remedy():
     error = run_job(returning(EMPTY, {"sums": {17: 1}}), {}).error
     assert str(error) == "result.sums would arrive with other keys; annotate the task with the type that it returns"

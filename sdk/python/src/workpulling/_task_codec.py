@@ -8,7 +8,7 @@ from typing import Any
 
 from . import _codec
 from ._errors import Reject, ResultUnavailable, WorkpullingError
-from ._job import Job
+from ._job import Job, log
 from ._losses import loss
 from ._signature import resolve, signature_of
 from ._values import Converter, difference
@@ -37,6 +37,7 @@ class TaskCodec:
                 self._rest = self._named.pop(parameter.name).name
         self._required = [name for name, parameter in self._named.items() if parameter.default is parameter.empty]
         self._converters: dict[str, Converter] = {}
+        self._has_reported_conversion = False
         # Later, a test's freezegun may have replaced the class datetime, which Pydantic then does not recognize.
         with contextlib.suppress(Exception):  # the first use tries again, and reports the fault
             self.converters()
@@ -118,17 +119,21 @@ class TaskCodec:
         dump = value if isinstance(value, bytes) else self.converters()[_RESULT].dump(value)
         try:
             received = self._load_result(_codec.decode_result(*_codec.encode(dump)))
-            if difference(value, received, "result") is None:
+            conversion = difference(value, received, "result")
+            if conversion is None:
                 return dump
             fault = difference(value, received, "result", as_declared=True)
         except Exception:
             # Either encode raises again, or the result does not fit the annotation. A caller in Python is told that,
             # and other readers can use the result.
-            fault = None
+            conversion = fault = None
         if lost := loss(value, dump, "result"):
             raise _codec.ValueChanged(f"JSON cannot hold {lost}")
         if fault:
             raise _codec.ValueChanged(f"{fault}; annotate the task with the type that it returns")
+        if conversion and not self._has_reported_conversion:
+            self._has_reported_conversion = True
+            log.warning("task %s: %s; annotate the function with the type that it returns", self.name, conversion)
         return dump
 
     def _load_result(self, value: object) -> object:
