@@ -172,7 +172,7 @@ func breaksDocumentedName(message string, names sets.Set[string]) bool {
 		return slices.ContainsFunc(names.UnsortedList(), func(name string) bool { return strings.HasPrefix(name, prefix) })
 	}
 	subject := changeSubject.FindStringSubmatch(message)
-	return subject == nil || names.Has(modulePath+subject[1]+"."+subject[2])
+	return len(subject) < 3 || names.Has(modulePath+subject[1]+"."+subject[2])
 }
 
 func TestDocumentedGoAPIHasNoUnannouncedBreak(t *testing.T) {
