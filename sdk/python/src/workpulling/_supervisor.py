@@ -62,9 +62,7 @@ class _Request:
         self.timeout_began = time.monotonic()
         with contextlib.suppress(OSError, ValueError, http.client.HTTPException):
             status, body = _post(self, "progress", b'{"waiting": true}')
-            if status == http.HTTPStatus.OK:
-                state = json.loads(body)
-                return not (state["cancelled"] or state.get("draining"))
+            return status == http.HTTPStatus.OK and not json.loads(body)["cancelled"]
         return False
 
     def delay(self) -> None:
