@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -239,6 +240,10 @@ func (o observation) worstPool() (worst Diagnosis) {
 func (o observation) ofFlow(p flowstate.Problem) Diagnosis { return o.of("workpullingflow "+o.name, p) }
 
 func (o observation) ofPool(pool *v1alpha1.WorkerPool, p flowstate.Problem) Diagnosis {
+	if o.report != nil && o.report.PoolFailures[pool.Name] != "" {
+		failure := o.report.PoolFailures[pool.Name]
+		p.Cause = strings.Replace(p.Cause, redact.Reason(failure), failure, 1)
+	}
 	return o.of("workerpool "+pool.Name, p)
 }
 

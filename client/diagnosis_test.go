@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/producer/redact"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -168,6 +169,13 @@ var diagnoses = map[string]struct {
 			o.report.Counts.DeadLetters = 5
 		},
 		"Error RevisionPaused: Pool p is paused: every job fails; fix the handler. Also JobsDeadLettered.",
+	},
+	"a failure that only the producer tells an admin": {
+		func(o *observation) {
+			o.failPool(1, v1alpha1.ReasonRevisionPaused, "every job fails (last failure: "+redact.Notice+")", "fix the handler")
+			o.report.PoolFailures = map[string]string{"p": "no mailbox", "other": "no address"}
+		},
+		"Error RevisionPaused: Pool p is paused: every job fails (last failure: no mailbox); fix the handler.",
 	},
 	"an outage of the pool's other flow": {
 		func(o *observation) {

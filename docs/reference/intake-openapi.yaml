@@ -638,6 +638,10 @@ paths:
                   schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}
+                  poolFailures:
+                    type: object
+                    additionalProperties: {type: string}
+                    description: The latest failure of each pool that is paused or has a broken worker.
                   sources:
                     type: array
                     items:

@@ -28,6 +28,19 @@ type StatusReporter interface {
 // statusJobs is about how many running jobs a status names.
 const statusJobs = 1000
 
+func poolFailures(report *protocolv1.FlowStats) map[string]string {
+	failures := map[string]string{}
+	for _, worker := range report.Workers {
+		if worker.BrokenReason != "" {
+			failures[worker.Pool] = worker.BrokenReason
+		}
+	}
+	for _, revision := range report.PausedRevisions {
+		failures[revision.Pool] = revision.Reason
+	}
+	return failures
+}
+
 func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	stats, err := s.Producer.Stats(r.Context())
 	if err != nil {
@@ -54,6 +67,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys, WaitsFor: flowstate.WaitsFor(report),
 		KeepsResults: s.Producer.KeepsResults(), Workers: make([]jobjson.Worker, len(workers)), Tasks: tasksView(stats.Tasks, workers),
+		PoolFailures: poolFailures(report),
 	}
 	if !report.QueueAvailable {
 		view.QueueProblem, view.QueueLacksMemory = report.QueueMessage, report.QueueCode == runtimeconfig.QueueNoMemory

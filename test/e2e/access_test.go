@@ -191,6 +191,7 @@ var _ = Describe("The diagnosis", Label("access"), func() {
 				return status.Diagnosis
 			}).WithTimeout(4 * time.Minute).Should(And(HaveField("Reason", reason), HaveField("Remedy", Not(BeEmpty()))))
 			AddReportEntry(status.Name, status.Diagnosis.String())
+			Expect(status.Diagnosis.Cause).NotTo(ContainSubstring("[hidden"), "an admin reads the handler's text")
 		}
 	}, SpecTimeout(10*time.Minute))
 })

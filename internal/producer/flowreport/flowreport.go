@@ -32,6 +32,9 @@ type Status struct {
 	// Tasks is nil until a job with a type has run.
 	Tasks     *jobjson.Tasks     `json:"tasks,omitempty"`
 	Schedules []jobjson.Schedule `json:"schedules,omitempty"`
+	// PoolFailures has the latest failure of each pool that is paused or has a broken worker, as the caller
+	// may read it. A pool's own status lacks the handler's text.
+	PoolFailures map[string]string `json:"poolFailures,omitempty"`
 	// WaitsFor says what the jobs wait for. Releases before 0.7.0 omit it.
 	WaitsFor string `json:"waitsFor,omitempty"`
 	// SuspendDispatch is the setting in force. It is nil from producers that lack it.
