@@ -448,8 +448,9 @@ sdk-processes: |
   Processes pay off when jobs compute. With 100 ms of work in each job, they finish 19 jobs a second, and threads 10:
   `make bench-sdk ARGS='--only python python-processes --compute-ms 100 --rounds 3 --jobs 40'` at commit 17ab1802, on two cores of an Intel Xeon.
 
-  Each process imports the app. With four processes that import FastAPI, a worker takes 185 MiB, 67 MiB with `preload=True`, and 136 MiB with Celery's prefork pool, as proportional set sizes:
-  `make bench-sdk ARGS='--only python-processes python-preload celery-prefork --python-concurrency 4 --imports fastapi --rounds 3 --jobs 1500 --singles 30'` at commit 416c66f4, with Python 3.11.
+  Each process imports the app. With four processes that import FastAPI, a worker takes 191 MiB, 68 MiB with `preload=True`, and 138 MiB with Celery's prefork pool, as proportional set sizes.
+  Its rate is 3.1 (2.9 to 3.3) times Celery's, and 3.7 (3.3 to 3.9) times with `preload=True`. A single job takes 1.07 and 0.93 of Celery's time:
+  `make bench-sdk ARGS='--only python-processes python-preload celery-prefork --python-concurrency 4 --imports fastapi --rounds 3 --jobs 5000 --singles 100'` at commit 75823a7f, on two cores of an AMD EPYC, with Python 3.11.
 sdk-submit: |
   `python3 sdk/bench/submit.py sdk/python/src` at commit 21086759, on two cores of an AMD EPYC.
 
