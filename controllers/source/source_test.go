@@ -244,6 +244,8 @@ func TestAPodThatWouldIgnoreASettingIsReplacedFirst(t *testing.T) {
 	delete(o.deployment.Spec.Template.Annotations, runtimeconfig.AnnotationSourceVersion)
 	check("a released pod", newImage, false)
 	o.source.Spec.DefaultContentType = ""
+	check("a released pod, which would skip repeated ids", newImage, false)
+	o.source.Spec.RabbitMQ.RepeatedIDs = v1alpha1.RepeatedIDsSkip
 	check("a released pod without the setting", oldImage, true)
 }
 
