@@ -20,6 +20,7 @@ HEAD = """
 from process_shop import *
 import workpulling._supervisor
 workpulling._worker._WATCH_AFTER = 600  # there is no sidecar
+workpulling._limits.LimitSender.declare = lambda *_: asyncio.sleep(0)
 """
 SHOP = "app.run(processes=True)"
 

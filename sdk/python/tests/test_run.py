@@ -127,14 +127,12 @@ def test_ids_cancellations_and_lists(also_captured):
     assert [type(result) for result in read.map(["a", ""])] == [str, JobFailed]
 
 
-def test_a_replacement_after_the_success_points_to_unique(also_captured, caplog):
+def test_a_replacement_after_the_success_points_to_unique(also_captured):
     client, options = Client("shop"), {"type": "read", "id": "debounced", "replace": True}
     client.submit({"page": "a"}, **options).wait(TIMEOUT)
-    assert "option unique" not in caplog.text
-    assert not client.submit({"page": "a"}, **options).cancel()
-    assert "option unique" in caplog.text
-    with pytest.raises(IdReused, match="option unique"):
-        client.submit({"page": "b"}, **options)
+    for page in "ab":
+        with pytest.raises(IdReused, match="option unique"):
+            client.submit({"page": page}, **options)
 
 
 @pytest.mark.parametrize("in_batch", [False, True])
