@@ -67,3 +67,6 @@ async def _call_async(around: Callable[[Job], Any], bound: Callable[[], Awaitabl
                     return await bound()
         except Exception as error:
             return error  # sync_to_async would raise it again on its thread, which keeps its frames in memory
+        finally:
+            if job is not None:  # a cancellation during Django's cleanup would discard finished work
+                job._on_cancel = None

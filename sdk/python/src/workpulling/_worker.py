@@ -247,7 +247,8 @@ def process_of(handler: Handler, bind: Callable[[Any, Job], Callable[[], object]
             return request is not None and request.cancelling() > 0
 
         def interrupt() -> None:
-            if task.cancel():  # it has not ended yet
+            handler_runs = job._on_cancel is not None
+            if handler_runs and task.cancel():
                 job._note_interruption()
 
         job._on_cancel = lambda: loop.call_soon_threadsafe(interrupt)
