@@ -37,7 +37,7 @@ def flood() -> None:
     wait_for("flood.lock")
 
 
-@app.task
+@app.task(timeout=3600)  # on a busy machine, the test holds the lock past the pool's timeout
 def healthy(lock: str = "") -> None:
     if lock:
         wait_for(lock)
