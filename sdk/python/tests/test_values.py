@@ -420,19 +420,39 @@ def test_a_result_that_would_change_is_omitted_every_time(annotation, value):
         (list[Booking], [{"at": NOON}], [Booking(at=NOON)]),
         (decimal.Decimal, "0.10", decimal.Decimal("0.10")),
         (dict[int, str], {"1": "a"}, {1: "a"}),
-        (dict, {"at": NOON, "sum": decimal.Decimal("0.10")}, {"at": NOON.isoformat(), "sum": "0.10"}),
-        (
-            EMPTY,
-            [Order(Number=1), Parcel(NOON, "a")],
-            [{"Number": 1}, {"sent": NOON.isoformat(), "label": "a", "note": None}],
-        ),
+        (dict[str, str], {"sum": decimal.Decimal("0.10")}, {"sum": "0.10"}),
+        (EMPTY, {"pair": (1, 2)}, {"pair": [1, 2]}),
     ],
 )
-def test_a_result_arrives_as_its_annotation_or_in_its_json_form(annotation, value, want):
+def test_a_result_arrives_as_its_annotation(annotation, value, want):
     assert run_job(returning(annotation, value), {}).result == want
 
 
-def test_a_result_in_its_json_form_is_reported_once(caplog):
+class Total(TypedDict):
+    sum: decimal.Decimal
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "declared", "json_form"),
+    [
+        (EMPTY, decimal.Decimal("0.10"), decimal.Decimal, "0.10"),
+        (dict, {"at": NOON}, dict[str, datetime.datetime], {"at": NOON.isoformat()}),
+        (Total, {"sum": decimal.Decimal("0.10")}, dict[str, decimal.Decimal], {"sum": "0.10"}),
+        (list[Any] | None, [Order(Number=1)], list[Order], [{"Number": 1}]),
+    ],
+)
+def test_a_result_of_an_undeclared_type_is_kept_but_not_read_as_another(annotation, value, declared, json_form):
+    task = returning(annotation, value)
+    with capture(task._app):
+        handle = task.submit()
+        with pytest.raises(ResultUnavailable, match="annotate the task with a type that declares it"):
+            handle.result()
+        assert task._app.client.job(handle.id).result() == json_form
+    stored = task._codec.dump_result(value)
+    assert returning(declared, None)._codec.load_result(stored, "1") == value
+
+
+def test_the_worker_names_an_undeclared_type_once(caplog):
     task = returning(dict, {"at": NOON})
     for _ in range(2):
         run_job(task, {})

@@ -32,7 +32,7 @@ class Entry:
     id: str = ""
     # position is the expected place in the batch. It only says which page to read: outcomes are matched by id.
     position: int = 0
-    outcome: object = UNKNOWN
+    outcome: Any = UNKNOWN
 
 
 class BulkSubmission(abc.ABC):

@@ -4,12 +4,14 @@ import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Self, Unpack, cast
 
+from ._codec import Result
 from ._connection import AsyncConnection, Connection, Location, checked_name
+from ._errors import WorkpullingError
 from ._fan_out import BatchCounts, count_members
 from ._limits import Duration
 from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
 from ._map import END, BatchRun
-from ._operations import DEFAULT_OUTBOX, Flow, JobOptions, JobStatus, outcome_of
+from ._operations import DEFAULT_OUTBOX, Flow, JobOptions, JobStatus, decode_outcome, outcome_of
 from ._outbox import asubmit_in_transaction, submit_in_transaction
 from ._submission import submit
 from ._values import encode_payload
@@ -22,10 +24,6 @@ else:
     from typing import TypeVar
 
     R = TypeVar("R", covariant=True)
-
-
-def _unchanged(result: object, id: str) -> Any:
-    return result
 
 
 NO_TRANSACTION = object()
@@ -107,7 +105,7 @@ class Client:
 
     def job(self, id: str) -> "JobHandle":
         """Returns the handle of an earlier job, by its handle's id or by the id that you gave it."""
-        return JobHandle(id, self._flow, self._connection, _unchanged)
+        return JobHandle(id, self._flow, self._connection, decode_outcome)
 
     def map(
         self,
@@ -140,6 +138,9 @@ class Client:
 
         An unfinished job yields NotFinished.
         """
+        return ((id, decode_outcome(outcome, id)) for id, outcome in self._batch_outcomes(name))
+
+    def _batch_outcomes(self, name: str) -> Iterator[tuple[str, Result | WorkpullingError]]:
         after: int | None = 0
         while after is not None:
             items, after = self._connection.run(self._flow.batch_page(name, after))
@@ -175,7 +176,7 @@ class JobHandle(Generic[R]):
     id: str
     _flow: Flow = dataclasses.field(repr=False)
     _connection: Connection = dataclasses.field(repr=False, compare=False)
-    _load: Callable[[object, str], R] = dataclasses.field(repr=False, compare=False)
+    _load: Callable[[Result, str], R] = dataclasses.field(repr=False, compare=False)
 
     def status(self) -> JobStatus:
         return self._connection.run(self._flow.status(self.id))
@@ -266,7 +267,7 @@ class AsyncClient:
         return await self._connection.run(submit(self._flow, payload, type, **options))
 
     def job(self, id: str) -> "AsyncJobHandle":
-        return AsyncJobHandle(id, self._flow, self._connection, _unchanged)
+        return AsyncJobHandle(id, self._flow, self._connection, decode_outcome)
 
     def map(
         self,
@@ -287,6 +288,10 @@ class AsyncClient:
         await self._connection.run(self._flow.close_batch(name))
 
     async def batch_results(self, name: str) -> AsyncIterator[tuple[str, Any]]:
+        async for id, outcome in self._batch_outcomes(name):
+            yield id, decode_outcome(outcome, id)
+
+    async def _batch_outcomes(self, name: str) -> AsyncIterator[tuple[str, Result | WorkpullingError]]:
         after: int | None = 0
         while after is not None:
             items, after = await self._connection.run(self._flow.batch_page(name, after))
@@ -321,7 +326,7 @@ class AsyncJobHandle(Generic[R]):
     id: str
     _flow: Flow = dataclasses.field(repr=False)
     _connection: AsyncConnection = dataclasses.field(repr=False, compare=False)
-    _load: Callable[[object, str], R] = dataclasses.field(repr=False, compare=False)
+    _load: Callable[[Result, str], R] = dataclasses.field(repr=False, compare=False)
 
     async def status(self) -> JobStatus:
         return await self._connection.run(self._flow.status(self.id))

@@ -12,7 +12,7 @@ import types
 import typing
 import uuid
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._errors import Reject
 from ._losses import is_model, is_secret, loss, member_path, secret_at
@@ -28,6 +28,13 @@ Decoder = Callable[[bytes, str], object]
 
 class ValueChanged(TypeError):
     """A value would not arrive as it is. The message has the place and the remedy, but no content."""
+
+
+class Result(NamedTuple):
+    """A job's result as its flow stores it."""
+
+    body: bytes
+    content_type: str
 
 
 class _Loss(TypeError):
@@ -70,6 +77,8 @@ def to_json(value: object, encoder: json.JSONEncoder = _encoder) -> bytes:
 
 def encode(value: object, encoder: json.JSONEncoder = _encoder) -> tuple[bytes, str]:
     """Returns a value's body and content type."""
+    if isinstance(value, Result):
+        return value
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value), BYTES
     # As text, an empty string would be no value, and a leading byte order mark would be removed.

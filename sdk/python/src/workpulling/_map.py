@@ -11,7 +11,7 @@ from ._bulk import CHUNK_JOBS, UNKNOWN, BulkSubmission, Entry
 from ._connection import Request, Steps
 from ._errors import InvalidRequest, JobCancelled, JobFailed, NotFound, ResultUnavailable, WorkpullingError
 from ._job import log
-from ._operations import PAGE_JOBS, Flow, JobOptions, outcome_of
+from ._operations import PAGE_JOBS, Flow, JobOptions, decode_outcome, outcome_of
 from ._task_codec import TaskCodec
 from ._warning import EndedJobLog, WarningLog
 
@@ -81,7 +81,8 @@ class BatchRun(BulkSubmission):
             head = self._entries[0]
             if head.outcome is not UNKNOWN:
                 self._entries.popleft()
-                return head.outcome if self._task is None else self._task.load_outcome(head.outcome, head.id)
+                load = decode_outcome if self._task is None else self._task.load_outcome
+                return load(head.outcome, head.id)
             if sent:
                 continue
             seconds = max(

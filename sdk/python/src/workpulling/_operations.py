@@ -157,7 +157,7 @@ class JobStatus:
         )
 
 
-def outcome_of(item: dict[str, Any]) -> object:
+def outcome_of(item: dict[str, Any]) -> _codec.Result | WorkpullingError:
     """Returns the result or the error of an entry of a batch's results."""
     id = item["id"]
     if item["state"] == "stored":
@@ -172,7 +172,12 @@ def outcome_of(item: dict[str, Any]) -> object:
     if "error" in item:
         return ResultUnavailable(item["error"], job_id=id)
     body = item["result"].encode() if "result" in item else base64.b64decode(item.get("resultBase64", ""))
-    return _codec.decode_result(body, item.get("contentType", ""))
+    return _codec.Result(body, item.get("contentType", ""))
+
+
+def decode_outcome(outcome: _codec.Result | WorkpullingError, job_id: str) -> Any:
+    """Returns a result as its content type describes it, and an error as it is."""
+    return outcome if isinstance(outcome, WorkpullingError) else _codec.decode_result(*outcome)
 
 
 def _retry_after(response: Response) -> float:
@@ -368,7 +373,7 @@ class Flow:
                 )
         return status
 
-    def result(self, id: str, timeout: float | None) -> Steps[Any]:
+    def result(self, id: str, timeout: float | None) -> Steps[_codec.Result]:
         yield from self._check_wait_for(id, timeout)
         wait = _Wait(timeout)
         while True:
@@ -378,7 +383,7 @@ class Flow:
                 if _seconds_left(wait.deadline) <= 0:
                     raise
             else:
-                return _codec.decode_result(response.content, response.headers.get("content-type", ""))
+                return _codec.Result(response.content, response.headers.get("content-type", ""))
 
     def cancel(self, id: str) -> Steps[bool]:
         try:

@@ -14,6 +14,12 @@ from ._signature import resolve, signature_of
 from ._values import Converter, difference
 
 _RESULT = "return"  # no parameter can have this name
+# Ends the content type of a result that the annotation cannot restore. Other readers take its JSON as it is.
+_CONVERTED = "; converted=true"
+_UNDECLARED_TYPE = (
+    "the result has a value that JSON lacks, such as a Decimal or a datetime, and the worker's log names it; "
+    "annotate the task with a type that declares it, such as a dataclass, and read the result again"
+)
 _decode_object = _codec.payload_decoder(dict)
 
 
@@ -115,13 +121,17 @@ class TaskCodec:
             raise Reject(f"the arguments of task {self.name} are not valid: {error}") from None
 
     def dump_result(self, value: object) -> object:
-        """Returns the value for _codec.encode, or raises ValueChanged if the caller would receive something else."""
-        dump = value if isinstance(value, bytes) else self.converters()[_RESULT].dump(value)
+        """Returns the value for _codec.encode, or raises ValueChanged if the caller would receive less."""
+        converter = self.converters()[_RESULT]
+        dump = value if isinstance(value, bytes) else converter.dump(value)
+        if dump is None:
+            return None
         try:
-            received = self._load_result(_codec.decode_result(*_codec.encode(dump)))
+            result = _codec.Result(*_codec.encode(dump))
+            received = self._load_result(_codec.decode_result(*result))
             conversion = difference(value, received, "result")
             if conversion is None:
-                return dump
+                return result
             fault = difference(value, received, "result", as_declared=True)
         except Exception:
             # Either encode raises again, or the result does not fit the annotation. A caller in Python is told that,
@@ -131,10 +141,12 @@ class TaskCodec:
             raise _codec.ValueChanged(f"JSON cannot hold {lost}")
         if fault:
             raise _codec.ValueChanged(f"{fault}; annotate the task with the type that it returns")
-        if conversion and not self._has_reported_conversion:
+        if conversion is None or not converter.is_open:
+            return dump
+        if not self._has_reported_conversion:
             self._has_reported_conversion = True
             log.warning("task %s: %s; annotate the function with the type that it returns", self.name, conversion)
-        return dump
+        return result._replace(content_type=result.content_type + _CONVERTED)
 
     def _load_result(self, value: object) -> object:
         converter = self.converters()[_RESULT]
@@ -144,7 +156,7 @@ class TaskCodec:
             return value
         return converter.load(value, "result")
 
-    def load_outcome(self, outcome: object, job_id: str) -> Any:
+    def load_outcome(self, outcome: _codec.Result | WorkpullingError, job_id: str) -> Any:
         """Is load_result for one of many jobs, whose error is a value."""
         if isinstance(outcome, WorkpullingError):
             return outcome
@@ -153,9 +165,11 @@ class TaskCodec:
         except ResultUnavailable as error:
             return error
 
-    def load_result(self, value: object, job_id: str) -> Any:
+    def load_result(self, result: _codec.Result, job_id: str) -> Any:
         try:
-            return self._load_result(value)
+            if result.content_type.endswith(_CONVERTED) and self.converters()[_RESULT].is_open:
+                raise TypeError(_UNDECLARED_TYPE)
+            return self._load_result(_codec.decode_result(*result))
         except (TypeError, ValueError) as error:
             raise ResultUnavailable(
                 f"the job {job_id} has succeeded, but task {self.name} returns another type: {error}", job_id=job_id

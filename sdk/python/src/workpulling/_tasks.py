@@ -244,12 +244,12 @@ class Task(Generic[P, R, Returned]):
 
         In a final step, batch defaults to the one that it follows. An unfinished member yields NotFinished.
         """
-        outcomes = self._app.client.batch_results(_followed_batch() if batch is None else batch)
+        outcomes = self._app.client._batch_outcomes(_followed_batch() if batch is None else batch)
         return (self._codec.load_outcome(outcome, id) for id, outcome in outcomes)
 
     def aresults(self, batch: str | None = None) -> AsyncIterator[R | WorkpullingError]:
         """Is results for `async for`."""
-        outcomes = self._app.async_client.batch_results(_followed_batch() if batch is None else batch)
+        outcomes = self._app.async_client._batch_outcomes(_followed_batch() if batch is None else batch)
         return (self._codec.load_outcome(outcome, id) async for id, outcome in outcomes)
 
     def _batch_run(

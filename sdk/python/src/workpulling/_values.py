@@ -11,7 +11,7 @@ import numbers
 import re
 import types
 import typing
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from typing import Any
 
 from . import _codec
@@ -123,11 +123,20 @@ def _json_check(annotation: Any) -> Callable[[Any], bool] | None:
     return None
 
 
+def _is_open(annotation: Any) -> bool:
+    """Reports whether some part of the type is left as json.loads returns it, whatever was written there."""
+    if members := typing.get_args(annotation):
+        return any(map(_is_open, members))
+    untyped = (Any, object, inspect.Parameter.empty, dict, list, tuple, Mapping, Sequence)
+    return (typing.get_origin(annotation) or annotation) in untyped or typing.is_typeddict(annotation)
+
+
 class Converter:
     """Carries the values of one annotation as JSON. path names them in messages."""
 
     def __init__(self, annotation: Any, path: str) -> None:
         self.annotation = annotation
+        self.is_open = _is_open(annotation)
         self._name = annotation.__name__ if isinstance(annotation, type) else str(annotation)
         if typing.get_origin(annotation) in (Iterable, Collection):  # Pydantic would make an iterator, or refuse it
             annotation = types.GenericAlias(list, typing.get_args(annotation))
@@ -209,20 +218,24 @@ def _read_back(model: Any, written: object) -> object:
 _payload_encoder = _codec.json_encoder(_plain_in_payload)
 
 
+@contextlib.contextmanager
+def _naming_the_unwritable(value: object, path: str) -> Iterator[None]:
+    try:
+        yield
+    except (TypeError, ValueError) as error:
+        raise _codec.ValueChanged(_codec.why_unwritable(value, path) or str(error)) from error
+
+
 def encode_payload(payload: object) -> tuple[bytes, str]:
     """Returns the body and the content type, or raises TypeError if JSON cannot hold all the payload's data."""
-    try:
+    with _naming_the_unwritable(payload, "payload"):
         return _codec.encode(payload, _payload_encoder)
-    except (TypeError, ValueError) as error:
-        raise _codec.ValueChanged(_codec.why_unwritable(payload, "payload") or str(error)) from error
 
 
 def encode_checkpoint(value: object) -> bytes:
     """Raises TypeError if the next attempt would read less, or other keys."""
-    try:
+    with _naming_the_unwritable(value, "checkpoint"):
         body = _codec.to_json(value)
-    except (TypeError, ValueError) as error:
-        raise _codec.ValueChanged(_codec.why_unwritable(value, "checkpoint") or str(error)) from error
     if fault := difference(value, json.loads(body), "checkpoint", as_declared=True):
         raise _codec.ValueChanged(f"{fault}; give its dicts string keys")
     return body

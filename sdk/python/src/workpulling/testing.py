@@ -42,7 +42,7 @@ class Progress(NamedTuple):
 
 @dataclasses.dataclass(frozen=True)
 class Outcome:
-    """How a job ended. result is what a client would receive, and error what the handler raised,
+    """How a job ended. result is what a client would receive or raise, and error what the handler raised,
     or why its result is omitted.
     """
 
@@ -193,10 +193,10 @@ class CapturedJob:
                 self._stored.state = state
 
     def _result(self, answer: Answer) -> object:
-        result = _codec.decode_result(answer.body, answer.content_type)
+        result = _codec.Result(answer.body, answer.content_type)
         if isinstance(self._service, App) and answer.error is None:
-            return self._service._codecs[self.type].load_result(result, self.id)
-        return result
+            return self._service._codecs[self.type].load_outcome(result, self.id)
+        return _codec.decode_result(*result)
 
 
 class _Session:
