@@ -167,7 +167,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	return p, nil
 }
 
-func (p *Producer) jobServer(access jobs.Access) *jobs.Server {
+func (p *Producer) jobServer(access jobs.Identify) *jobs.Server {
 	return &jobs.Server{Producer: func() *endpoint.Producer { return p.endpoint }, Access: access, Log: p.options.Logger}
 }
 

@@ -33,7 +33,7 @@ type services struct {
 	// tokens.
 	subject string
 	// access identifies the callers of the service Jobs.
-	access jobs.Access
+	access jobs.Identify
 }
 
 func (s *services) register(server *grpc.Server) {

@@ -61,7 +61,9 @@ func (f DeadLetterFilter) matchesReason(l jobjson.DeadLetter) bool {
 // filter has one.
 func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (letters []jobjson.DeadLetter, next int64, err error) {
 	letters, next, err = s.FindDeadLetters(ctx, filter, after, limit)
-	_ = s.hideInDeadLetters(ctx, letters)
+	if filter.Reason == "" { // otherwise the selection has hidden the text
+		_ = s.hideInDeadLetters(ctx, letters)
+	}
 	return letters, next, err
 }
 

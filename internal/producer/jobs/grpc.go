@@ -27,11 +27,8 @@ const (
 // identityTimeout bounds the check of one verb.
 const identityTimeout = 5 * time.Second
 
-// Access is how one gRPC listener identifies the sender of a call, by its context.
-type Access = Identify
-
 // ByToken identifies callers by their bearer token.
-func ByToken(authenticator transport.Authenticator) Access {
+func ByToken(authenticator transport.Authenticator) Identify {
 	return func(ctx context.Context, verb string) (transport.Submitter, error) {
 		if !Tokenless(verb) && slices.Contains(metadata.ValueFromIncomingContext(ctx, hopKey), TokenlessHop) {
 			return transport.Submitter{}, NeedsToken(verb)
@@ -47,7 +44,7 @@ func ByToken(authenticator transport.Authenticator) Access {
 }
 
 // AsApp takes every caller for subject, with the verbs that need no token.
-func AsApp(subject string) Access {
+func AsApp(subject string) Identify {
 	return func(_ context.Context, verb string) (transport.Submitter, error) {
 		if !Tokenless(verb) {
 			return transport.Submitter{}, NeedsToken(verb)
@@ -57,7 +54,7 @@ func AsApp(subject string) Access {
 }
 
 // AsAdministrator takes every caller for subject, with every verb.
-func AsAdministrator(subject string) Access {
+func AsAdministrator(subject string) Identify {
 	return func(context.Context, string) (transport.Submitter, error) {
 		return transport.Submitter{Subject: subject}, nil
 	}

@@ -31,7 +31,7 @@ type Server struct {
 	Producer func() *endpoint.Producer
 	// Active returns the producer that a standby relays to. Its Address is empty if none is known.
 	Active func() transport.Peer
-	Access Access
+	Access Identify
 	Log    logr.Logger
 	// InProcess says that the caller is the program that embeds the producer. Its jobs have no submitter.
 	InProcess bool
