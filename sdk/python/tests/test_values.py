@@ -438,6 +438,8 @@ class Total(TypedDict):
         (EMPTY, decimal.Decimal("0.10"), decimal.Decimal, "0.10"),
         (dict, {"at": NOON}, dict[str, datetime.datetime], {"at": NOON.isoformat()}),
         (Total, {"sum": decimal.Decimal("0.10")}, dict[str, decimal.Decimal], {"sum": "0.10"}),
+        (str | decimal.Decimal, decimal.Decimal("1.10"), decimal.Decimal, "1.10"),
+        (dict[str, decimal.Decimal | str], {"zip": "01234"}, dict[str, str], {"zip": "01234"}),
         (list[Any] | None, [Order(Number=1)], list[Order], [{"Number": 1}]),
     ],
 )
@@ -445,7 +447,7 @@ def test_a_result_of_an_undeclared_type_is_kept_but_not_read_as_another(annotati
     task = returning(annotation, value)
     with capture(task._app):
         handle = task.submit()
-        with pytest.raises(ResultUnavailable, match="annotate the task with a type that declares it"):
+        with pytest.raises(ResultUnavailable, match="gives that part one type"):
             handle.result()
         assert task._app.client.job(handle.id).result() == json_form
     stored = task._codec.dump_result(value)

@@ -17,8 +17,9 @@ _RESULT = "return"  # no parameter can have this name
 # Ends the content type of a result that the annotation cannot restore. Other readers take its JSON as it is.
 _CONVERTED = "; converted=true"
 _UNDECLARED_TYPE = (
-    "the result has a value that JSON lacks, such as a Decimal or a datetime, and the worker's log names it; "
-    "annotate the task with a type that declares it, such as a dataclass, and read the result again"
+    "JSON does not tell the type of a part of the result, which the worker's log names; "
+    "annotate the task with a dataclass or a model that gives that part one type, and read the result again "
+    "(a dict, a TypedDict or a union with str is not enough)"
 )
 _decode_object = _codec.payload_decoder(dict)
 

@@ -124,11 +124,14 @@ def _json_check(annotation: Any) -> Callable[[Any], bool] | None:
 
 
 def _is_open(annotation: Any) -> bool:
-    """Reports whether some part of the type is left as json.loads returns it, whatever was written there."""
-    if members := typing.get_args(annotation):
+    """Reports whether JSON can leave open which type some part of a value had."""
+    origin, members = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
+    if origin in (typing.Union, types.UnionType) and str in members and any(m not in _SCALARS for m in members):
+        return True  # as in str | Decimal, which are both text
+    if members:
         return any(map(_is_open, members))
     untyped = (Any, object, inspect.Parameter.empty, dict, list, tuple, Mapping, Sequence)
-    return (typing.get_origin(annotation) or annotation) in untyped or typing.is_typeddict(annotation)
+    return origin in untyped or typing.is_typeddict(annotation)
 
 
 class Converter:
