@@ -111,6 +111,8 @@ var (
 			"They belong to different accounts. Give the id of one, which the list of batches shows."),
 		jobs.BatchCancelled: kind(http.StatusConflict, string(jobs.BatchCancelled), "The batch was cancelled",
 			"That happened after the submission began. Nothing was stored: stop submitting, or begin again with the batch's new count of cancellations."),
+		jobs.BatchSealed: kind(http.StatusConflict, string(jobs.BatchSealed), "The batch already has its final step",
+			"It takes no new job, because the step could miss it. Nothing was stored: submit the job in a batch with another name."),
 		jobs.ResultsOff: kind(http.StatusNotFound, string(jobs.ResultsOff), "The flow keeps no results",
 			"Set spec.results in the flow to keep those of later jobs."),
 		jobs.ResultExpired: kind(http.StatusGone, string(jobs.ResultExpired), "The result is no longer stored",

@@ -38,6 +38,43 @@ type Batch struct {
 	Blocked string `json:"blocked,omitempty"`
 	// Results is set only on request, and only if the flow keeps results.
 	Results ResultCounts `json:"results,omitzero"`
+	// FinalStep is the job that runs after the batch, if it has one. State, Total and Counts leave it out.
+	FinalStep FinalStep `json:"finalStep,omitzero"`
+}
+
+// The states of a final step that has not been released.
+const (
+	// StepWaiting means that the step starts by itself once the members have succeeded.
+	StepWaiting = "waiting"
+	// StepHeld means that the step needs a person. Batch.Blocked has the cause and the remedy.
+	StepHeld = "held"
+)
+
+// FinalStep describes the job that runs after a batch.
+type FinalStep struct {
+	ID string `json:"id"`
+	// State is waiting or held until the step is released, and then that of a Job, or unknown.
+	State string `json:"state"`
+	// HeldBy is the id of the first member that has ended without success, and HeldByState is its state.
+	// They are empty unless a member holds the step and the caller may know the batch's jobs.
+	HeldBy      string `json:"heldBy,omitempty"`
+	HeldByState string `json:"heldByState,omitempty"`
+}
+
+// Unfinished reports whether the step waits or runs, so that cancelling its batch cancels it.
+func (s FinalStep) Unfinished() bool {
+	return s.State == StepWaiting || s.State == StepHeld || s.State == "stored"
+}
+
+// ShownState is the batch's state for people. Unlike State, it is complete only once the final step has ended.
+func (b Batch) ShownState() string {
+	switch {
+	case b.FinalStep.State == StepHeld || b.FinalStep.State == "dead-lettered":
+		return StepHeld
+	case b.FinalStep.Unfinished() && b.State == "complete":
+		return "finishing"
+	}
+	return Word(b.State)
 }
 
 // ResultCounts count the results that a batch has lost.
@@ -72,6 +109,13 @@ func (c BatchCounts) String() string {
 		}
 	}
 	return strings.Join(parts, ", ")
+}
+
+// BatchResults is one page of a batch's outcomes.
+type BatchResults struct {
+	Page[BatchResult]
+	// Total is the size of the batch, so that a reader can check that it has seen every job.
+	Total int64 `json:"total"`
 }
 
 // BatchResult is the outcome of one job of a batch.

@@ -59,7 +59,7 @@ type Job struct {
 	History []Attempt `json:"history,omitempty"`
 	// Warning says, with a reason and the remedy, that the job keeps failing.
 	Warning string `json:"warning,omitempty"`
-	// Batch is the id of the job's batch. It is set only on request.
+	// Batch is the id of the batch whose member or final step the job is. It is set only on request.
 	Batch string `json:"batch,omitempty"`
 	// RunningSince is when the running attempt started.
 	RunningSince time.Time `json:"runningSince,omitzero"`

@@ -5,6 +5,9 @@ import "fmt"
 // StateRetrying is no state of a job, but selects the unfinished jobs that have failed.
 const StateRetrying = "retrying"
 
+// StateHeld is no state of a job either, but selects the final steps that wait for a person.
+const StateHeld = StepHeld
+
 // RetryingRefused is a part of the error of a producer that is too old for StateRetrying in an operation.
 const RetryingRefused = `state "` + StateRetrying + `" is `
 

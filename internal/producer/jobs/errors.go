@@ -18,6 +18,7 @@ const (
 	NoSuchBatch     Problem = "no-such-batch"
 	AmbiguousBatch  Problem = "ambiguous-batch"
 	BatchCancelled  Problem = "batch-cancelled"
+	BatchSealed     Problem = "batch-sealed"
 	CannotForce     Problem = "cannot-force"
 	DeadLettered    Problem = "dead-lettered"
 	Cancelled       Problem = "cancelled"

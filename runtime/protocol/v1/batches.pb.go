@@ -175,7 +175,9 @@ type FanOutRequest struct {
 	// last closes the batch. Only with it, the answer describes the batch and then is stored.
 	Last bool `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
 	// then is the batch's final step, or absent. The producer chooses its id.
-	Then          *FanOutJob `protobuf:"bytes,4,opt,name=then,proto3" json:"then,omitempty"`
+	Then *FanOutJob `protobuf:"bytes,4,opt,name=then,proto3" json:"then,omitempty"`
+	// step_follows says that the last request will have a final step, for which the members' results are kept.
+	StepFollows   bool `protobuf:"varint,5,opt,name=step_follows,json=stepFollows,proto3" json:"step_follows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +238,13 @@ func (x *FanOutRequest) GetThen() *FanOutJob {
 		return x.Then
 	}
 	return nil
+}
+
+func (x *FanOutRequest) GetStepFollows() bool {
+	if x != nil {
+		return x.StepFollows
+	}
+	return false
 }
 
 type FanOutJob struct {
@@ -472,6 +481,8 @@ type BatchStatus struct {
 	TimeLeft      *durationpb.Duration   `protobuf:"bytes,12,opt,name=time_left,json=timeLeft,proto3" json:"time_left,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	CompletedAt   *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`
+	// final_step is absent if the batch has none.
+	FinalStep     *FinalStep `protobuf:"bytes,15,opt,name=final_step,json=finalStep,proto3" json:"final_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -604,6 +615,76 @@ func (x *BatchStatus) GetCompletedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *BatchStatus) GetFinalStep() *FinalStep {
+	if x != nil {
+		return x.FinalStep
+	}
+	return nil
+}
+
+// FinalStep is the job that runs after a batch.
+type FinalStep struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	MessageId string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	// state is waiting or held until the step is released, and then that of a JobStatus, or unknown.
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// held_by is the id of the first member that has ended without success, if one holds the step.
+	HeldBy        string `protobuf:"bytes,3,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalStep) Reset() {
+	*x = FinalStep{}
+	mi := &file_protocol_v1_batches_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalStep) ProtoMessage() {}
+
+func (x *FinalStep) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_batches_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalStep.ProtoReflect.Descriptor instead.
+func (*FinalStep) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *FinalStep) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
+func (x *FinalStep) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *FinalStep) GetHeldBy() string {
+	if x != nil {
+		return x.HeldBy
+	}
+	return ""
+}
+
 type BatchJobsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Batch  string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
@@ -616,7 +697,7 @@ type BatchJobsRequest struct {
 
 func (x *BatchJobsRequest) Reset() {
 	*x = BatchJobsRequest{}
-	mi := &file_protocol_v1_batches_proto_msgTypes[9]
+	mi := &file_protocol_v1_batches_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -628,7 +709,7 @@ func (x *BatchJobsRequest) String() string {
 func (*BatchJobsRequest) ProtoMessage() {}
 
 func (x *BatchJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_batches_proto_msgTypes[9]
+	mi := &file_protocol_v1_batches_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -641,7 +722,7 @@ func (x *BatchJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchJobsRequest.ProtoReflect.Descriptor instead.
 func (*BatchJobsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{9}
+	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BatchJobsRequest) GetBatch() string {
@@ -678,7 +759,7 @@ type RedriveBatchRequest struct {
 
 func (x *RedriveBatchRequest) Reset() {
 	*x = RedriveBatchRequest{}
-	mi := &file_protocol_v1_batches_proto_msgTypes[10]
+	mi := &file_protocol_v1_batches_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -690,7 +771,7 @@ func (x *RedriveBatchRequest) String() string {
 func (*RedriveBatchRequest) ProtoMessage() {}
 
 func (x *RedriveBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_batches_proto_msgTypes[10]
+	mi := &file_protocol_v1_batches_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -703,7 +784,7 @@ func (x *RedriveBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveBatchRequest.ProtoReflect.Descriptor instead.
 func (*RedriveBatchRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{10}
+	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RedriveBatchRequest) GetBatch() string {
@@ -738,7 +819,7 @@ type RedriveBatchResponse struct {
 
 func (x *RedriveBatchResponse) Reset() {
 	*x = RedriveBatchResponse{}
-	mi := &file_protocol_v1_batches_proto_msgTypes[11]
+	mi := &file_protocol_v1_batches_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +831,7 @@ func (x *RedriveBatchResponse) String() string {
 func (*RedriveBatchResponse) ProtoMessage() {}
 
 func (x *RedriveBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_batches_proto_msgTypes[11]
+	mi := &file_protocol_v1_batches_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +844,7 @@ func (x *RedriveBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveBatchResponse.ProtoReflect.Descriptor instead.
 func (*RedriveBatchResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{11}
+	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RedriveBatchResponse) GetRedriven() int64 {
@@ -793,7 +874,7 @@ type ListBatchResultsRequest struct {
 
 func (x *ListBatchResultsRequest) Reset() {
 	*x = ListBatchResultsRequest{}
-	mi := &file_protocol_v1_batches_proto_msgTypes[12]
+	mi := &file_protocol_v1_batches_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -805,7 +886,7 @@ func (x *ListBatchResultsRequest) String() string {
 func (*ListBatchResultsRequest) ProtoMessage() {}
 
 func (x *ListBatchResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_batches_proto_msgTypes[12]
+	mi := &file_protocol_v1_batches_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -818,7 +899,7 @@ func (x *ListBatchResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBatchResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListBatchResultsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{12}
+	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListBatchResultsRequest) GetBatch() string {
@@ -846,14 +927,16 @@ type ListBatchResultsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Results []*BatchResult         `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	// next is 0 on the last page.
-	Next          int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	Next int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	// total is the size of the batch.
+	Total         int64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListBatchResultsResponse) Reset() {
 	*x = ListBatchResultsResponse{}
-	mi := &file_protocol_v1_batches_proto_msgTypes[13]
+	mi := &file_protocol_v1_batches_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +948,7 @@ func (x *ListBatchResultsResponse) String() string {
 func (*ListBatchResultsResponse) ProtoMessage() {}
 
 func (x *ListBatchResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_batches_proto_msgTypes[13]
+	mi := &file_protocol_v1_batches_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +961,7 @@ func (x *ListBatchResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBatchResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListBatchResultsResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{13}
+	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListBatchResultsResponse) GetResults() []*BatchResult {
@@ -891,6 +974,13 @@ func (x *ListBatchResultsResponse) GetResults() []*BatchResult {
 func (x *ListBatchResultsResponse) GetNext() int64 {
 	if x != nil {
 		return x.Next
+	}
+	return 0
+}
+
+func (x *ListBatchResultsResponse) GetTotal() int64 {
+	if x != nil {
+		return x.Total
 	}
 	return 0
 }
@@ -914,7 +1004,7 @@ type BatchResult struct {
 
 func (x *BatchResult) Reset() {
 	*x = BatchResult{}
-	mi := &file_protocol_v1_batches_proto_msgTypes[14]
+	mi := &file_protocol_v1_batches_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1016,7 @@ func (x *BatchResult) String() string {
 func (*BatchResult) ProtoMessage() {}
 
 func (x *BatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_batches_proto_msgTypes[14]
+	mi := &file_protocol_v1_batches_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1029,7 @@ func (x *BatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResult.ProtoReflect.Descriptor instead.
 func (*BatchResult) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{14}
+	return file_protocol_v1_batches_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BatchResult) GetPosition() int64 {
@@ -996,12 +1086,13 @@ const file_protocol_v1_batches_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\x14\n" +
-	"\x12AddToBatchResponse\"\x9d\x01\n" +
+	"\x12AddToBatchResponse\"\xc0\x01\n" +
 	"\rFanOutRequest\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x123\n" +
 	"\amembers\x18\x02 \x03(\v2\x19.workpulling.v1.FanOutJobR\amembers\x12\x12\n" +
 	"\x04last\x18\x03 \x01(\bR\x04last\x12-\n" +
-	"\x04then\x18\x04 \x01(\v2\x19.workpulling.v1.FanOutJobR\x04then\"\xc2\x01\n" +
+	"\x04then\x18\x04 \x01(\v2\x19.workpulling.v1.FanOutJobR\x04then\x12!\n" +
+	"\fstep_follows\x18\x05 \x01(\bR\vstepFollows\"\xc2\x01\n" +
 	"\tFanOutJob\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12@\n" +
@@ -1017,7 +1108,7 @@ const file_protocol_v1_batches_proto_rawDesc = "" +
 	"\abatches\x18\x01 \x03(\v2\x1b.workpulling.v1.BatchStatusR\abatches\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x03R\x04next\"$\n" +
 	"\fBatchRequest\x12\x14\n" +
-	"\x05batch\x18\x01 \x01(\tR\x05batch\"\xe4\x03\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\"\x9e\x04\n" +
 	"\vBatchStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1034,7 +1125,14 @@ const file_protocol_v1_batches_proto_rawDesc = "" +
 	"\ttime_left\x18\f \x01(\v2\x19.google.protobuf.DurationR\btimeLeft\x129\n" +
 	"\n" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12=\n" +
-	"\fcompleted_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\vcompletedAt\"s\n" +
+	"\fcompleted_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\vcompletedAt\x128\n" +
+	"\n" +
+	"final_step\x18\x0f \x01(\v2\x19.workpulling.v1.FinalStepR\tfinalStep\"Y\n" +
+	"\tFinalStep\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x17\n" +
+	"\aheld_by\x18\x03 \x01(\tR\x06heldBy\"s\n" +
 	"\x10BatchJobsRequest\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x121\n" +
 	"\x06filter\x18\x02 \x01(\v2\x19.workpulling.v1.JobFilterR\x06filter\x12\x16\n" +
@@ -1049,10 +1147,11 @@ const file_protocol_v1_batches_proto_rawDesc = "" +
 	"\x17ListBatchResultsRequest\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x03R\x05after\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\"e\n" +
+	"\x05limit\x18\x03 \x01(\x05R\x05limit\"{\n" +
 	"\x18ListBatchResultsResponse\x125\n" +
 	"\aresults\x18\x01 \x03(\v2\x1b.workpulling.v1.BatchResultR\aresults\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x03R\x04next\"\xbf\x01\n" +
+	"\x04next\x18\x02 \x01(\x03R\x04next\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xbf\x01\n" +
 	"\vBatchResult\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\x03R\bposition\x12\x1d\n" +
 	"\n" +
@@ -1087,7 +1186,7 @@ func file_protocol_v1_batches_proto_rawDescGZIP() []byte {
 	return file_protocol_v1_batches_proto_rawDescData
 }
 
-var file_protocol_v1_batches_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_protocol_v1_batches_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_protocol_v1_batches_proto_goTypes = []any{
 	(*AddToBatchRequest)(nil),          // 0: workpulling.v1.AddToBatchRequest
 	(*BatchJob)(nil),                   // 1: workpulling.v1.BatchJob
@@ -1098,55 +1197,57 @@ var file_protocol_v1_batches_proto_goTypes = []any{
 	(*ListBatchesResponse)(nil),        // 6: workpulling.v1.ListBatchesResponse
 	(*BatchRequest)(nil),               // 7: workpulling.v1.BatchRequest
 	(*BatchStatus)(nil),                // 8: workpulling.v1.BatchStatus
-	(*BatchJobsRequest)(nil),           // 9: workpulling.v1.BatchJobsRequest
-	(*RedriveBatchRequest)(nil),        // 10: workpulling.v1.RedriveBatchRequest
-	(*RedriveBatchResponse)(nil),       // 11: workpulling.v1.RedriveBatchResponse
-	(*ListBatchResultsRequest)(nil),    // 12: workpulling.v1.ListBatchResultsRequest
-	(*ListBatchResultsResponse)(nil),   // 13: workpulling.v1.ListBatchResultsResponse
-	(*BatchResult)(nil),                // 14: workpulling.v1.BatchResult
-	nil,                                // 15: workpulling.v1.FanOutJob.HeadersEntry
-	(*durationpb.Duration)(nil),        // 16: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 17: google.protobuf.Timestamp
-	(*JobFilter)(nil),                  // 18: workpulling.v1.JobFilter
-	(*JobOutput)(nil),                  // 19: workpulling.v1.JobOutput
-	(*ListJobsResponse)(nil),           // 20: workpulling.v1.ListJobsResponse
-	(*CancelMatchingJobsResponse)(nil), // 21: workpulling.v1.CancelMatchingJobsResponse
+	(*FinalStep)(nil),                  // 9: workpulling.v1.FinalStep
+	(*BatchJobsRequest)(nil),           // 10: workpulling.v1.BatchJobsRequest
+	(*RedriveBatchRequest)(nil),        // 11: workpulling.v1.RedriveBatchRequest
+	(*RedriveBatchResponse)(nil),       // 12: workpulling.v1.RedriveBatchResponse
+	(*ListBatchResultsRequest)(nil),    // 13: workpulling.v1.ListBatchResultsRequest
+	(*ListBatchResultsResponse)(nil),   // 14: workpulling.v1.ListBatchResultsResponse
+	(*BatchResult)(nil),                // 15: workpulling.v1.BatchResult
+	nil,                                // 16: workpulling.v1.FanOutJob.HeadersEntry
+	(*durationpb.Duration)(nil),        // 17: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 18: google.protobuf.Timestamp
+	(*JobFilter)(nil),                  // 19: workpulling.v1.JobFilter
+	(*JobOutput)(nil),                  // 20: workpulling.v1.JobOutput
+	(*ListJobsResponse)(nil),           // 21: workpulling.v1.ListJobsResponse
+	(*CancelMatchingJobsResponse)(nil), // 22: workpulling.v1.CancelMatchingJobsResponse
 }
 var file_protocol_v1_batches_proto_depIdxs = []int32{
 	1,  // 0: workpulling.v1.AddToBatchRequest.jobs:type_name -> workpulling.v1.BatchJob
 	4,  // 1: workpulling.v1.FanOutRequest.members:type_name -> workpulling.v1.FanOutJob
 	4,  // 2: workpulling.v1.FanOutRequest.then:type_name -> workpulling.v1.FanOutJob
-	15, // 3: workpulling.v1.FanOutJob.headers:type_name -> workpulling.v1.FanOutJob.HeadersEntry
+	16, // 3: workpulling.v1.FanOutJob.headers:type_name -> workpulling.v1.FanOutJob.HeadersEntry
 	8,  // 4: workpulling.v1.ListBatchesResponse.batches:type_name -> workpulling.v1.BatchStatus
-	16, // 5: workpulling.v1.BatchStatus.time_left:type_name -> google.protobuf.Duration
-	17, // 6: workpulling.v1.BatchStatus.created_at:type_name -> google.protobuf.Timestamp
-	17, // 7: workpulling.v1.BatchStatus.completed_at:type_name -> google.protobuf.Timestamp
-	18, // 8: workpulling.v1.BatchJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	14, // 9: workpulling.v1.ListBatchResultsResponse.results:type_name -> workpulling.v1.BatchResult
-	19, // 10: workpulling.v1.BatchResult.output:type_name -> workpulling.v1.JobOutput
-	0,  // 11: workpulling.v1.Batches.AddToBatch:input_type -> workpulling.v1.AddToBatchRequest
-	5,  // 12: workpulling.v1.Batches.ListBatches:input_type -> workpulling.v1.ListBatchesRequest
-	7,  // 13: workpulling.v1.Batches.GetBatch:input_type -> workpulling.v1.BatchRequest
-	7,  // 14: workpulling.v1.Batches.CloseBatch:input_type -> workpulling.v1.BatchRequest
-	9,  // 15: workpulling.v1.Batches.ListBatchJobs:input_type -> workpulling.v1.BatchJobsRequest
-	9,  // 16: workpulling.v1.Batches.CancelBatch:input_type -> workpulling.v1.BatchJobsRequest
-	10, // 17: workpulling.v1.Batches.RedriveBatch:input_type -> workpulling.v1.RedriveBatchRequest
-	12, // 18: workpulling.v1.Batches.ListBatchResults:input_type -> workpulling.v1.ListBatchResultsRequest
-	3,  // 19: workpulling.v1.FanOuts.FanOut:input_type -> workpulling.v1.FanOutRequest
-	2,  // 20: workpulling.v1.Batches.AddToBatch:output_type -> workpulling.v1.AddToBatchResponse
-	6,  // 21: workpulling.v1.Batches.ListBatches:output_type -> workpulling.v1.ListBatchesResponse
-	8,  // 22: workpulling.v1.Batches.GetBatch:output_type -> workpulling.v1.BatchStatus
-	8,  // 23: workpulling.v1.Batches.CloseBatch:output_type -> workpulling.v1.BatchStatus
-	20, // 24: workpulling.v1.Batches.ListBatchJobs:output_type -> workpulling.v1.ListJobsResponse
-	21, // 25: workpulling.v1.Batches.CancelBatch:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	11, // 26: workpulling.v1.Batches.RedriveBatch:output_type -> workpulling.v1.RedriveBatchResponse
-	13, // 27: workpulling.v1.Batches.ListBatchResults:output_type -> workpulling.v1.ListBatchResultsResponse
-	8,  // 28: workpulling.v1.FanOuts.FanOut:output_type -> workpulling.v1.BatchStatus
-	20, // [20:29] is the sub-list for method output_type
-	11, // [11:20] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	17, // 5: workpulling.v1.BatchStatus.time_left:type_name -> google.protobuf.Duration
+	18, // 6: workpulling.v1.BatchStatus.created_at:type_name -> google.protobuf.Timestamp
+	18, // 7: workpulling.v1.BatchStatus.completed_at:type_name -> google.protobuf.Timestamp
+	9,  // 8: workpulling.v1.BatchStatus.final_step:type_name -> workpulling.v1.FinalStep
+	19, // 9: workpulling.v1.BatchJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	15, // 10: workpulling.v1.ListBatchResultsResponse.results:type_name -> workpulling.v1.BatchResult
+	20, // 11: workpulling.v1.BatchResult.output:type_name -> workpulling.v1.JobOutput
+	0,  // 12: workpulling.v1.Batches.AddToBatch:input_type -> workpulling.v1.AddToBatchRequest
+	5,  // 13: workpulling.v1.Batches.ListBatches:input_type -> workpulling.v1.ListBatchesRequest
+	7,  // 14: workpulling.v1.Batches.GetBatch:input_type -> workpulling.v1.BatchRequest
+	7,  // 15: workpulling.v1.Batches.CloseBatch:input_type -> workpulling.v1.BatchRequest
+	10, // 16: workpulling.v1.Batches.ListBatchJobs:input_type -> workpulling.v1.BatchJobsRequest
+	10, // 17: workpulling.v1.Batches.CancelBatch:input_type -> workpulling.v1.BatchJobsRequest
+	11, // 18: workpulling.v1.Batches.RedriveBatch:input_type -> workpulling.v1.RedriveBatchRequest
+	13, // 19: workpulling.v1.Batches.ListBatchResults:input_type -> workpulling.v1.ListBatchResultsRequest
+	3,  // 20: workpulling.v1.FanOuts.FanOut:input_type -> workpulling.v1.FanOutRequest
+	2,  // 21: workpulling.v1.Batches.AddToBatch:output_type -> workpulling.v1.AddToBatchResponse
+	6,  // 22: workpulling.v1.Batches.ListBatches:output_type -> workpulling.v1.ListBatchesResponse
+	8,  // 23: workpulling.v1.Batches.GetBatch:output_type -> workpulling.v1.BatchStatus
+	8,  // 24: workpulling.v1.Batches.CloseBatch:output_type -> workpulling.v1.BatchStatus
+	21, // 25: workpulling.v1.Batches.ListBatchJobs:output_type -> workpulling.v1.ListJobsResponse
+	22, // 26: workpulling.v1.Batches.CancelBatch:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	12, // 27: workpulling.v1.Batches.RedriveBatch:output_type -> workpulling.v1.RedriveBatchResponse
+	14, // 28: workpulling.v1.Batches.ListBatchResults:output_type -> workpulling.v1.ListBatchResultsResponse
+	8,  // 29: workpulling.v1.FanOuts.FanOut:output_type -> workpulling.v1.BatchStatus
+	21, // [21:30] is the sub-list for method output_type
+	12, // [12:21] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_batches_proto_init() }
@@ -1161,7 +1262,7 @@ func file_protocol_v1_batches_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_batches_proto_rawDesc), len(file_protocol_v1_batches_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -4024,7 +4024,11 @@ type FlowStats struct {
 	// schedule_warnings are about schedules that run, although their definition is probably a mistake.
 	ScheduleWarnings []*ScheduleProblem `protobuf:"bytes,102,rep,name=schedule_warnings,json=scheduleWarnings,proto3" json:"schedule_warnings,omitempty"`
 	// held_step is one of the final steps that wait for a person.
-	HeldStep      *HeldStep `protobuf:"bytes,111,opt,name=held_step,json=heldStep,proto3" json:"held_step,omitempty"`
+	HeldStep *HeldStep `protobuf:"bytes,111,opt,name=held_step,json=heldStep,proto3" json:"held_step,omitempty"`
+	// held_steps counts all such steps.
+	HeldSteps int64 `protobuf:"varint,112,opt,name=held_steps,json=heldSteps,proto3" json:"held_steps,omitempty"`
+	// results_at_risk is the id of a batch whose final step needs its results, while the results are near maxBytes.
+	ResultsAtRisk string `protobuf:"bytes,113,opt,name=results_at_risk,json=resultsAtRisk,proto3" json:"results_at_risk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4612,14 +4616,31 @@ func (x *FlowStats) GetHeldStep() *HeldStep {
 	return nil
 }
 
-// HeldStep is the final step of a batch. If it has no dead_letter and is not open, its batch is gone.
+func (x *FlowStats) GetHeldSteps() int64 {
+	if x != nil {
+		return x.HeldSteps
+	}
+	return 0
+}
+
+func (x *FlowStats) GetResultsAtRisk() string {
+	if x != nil {
+		return x.ResultsAtRisk
+	}
+	return ""
+}
+
+// HeldStep is the final step of a batch. If it names no member and is not open, its batch is gone.
 type HeldStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// batch is the id of the batch, and dead_letter that of a member.
 	Batch      string `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
 	DeadLetter string `protobuf:"bytes,2,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
 	// open says that the submitter has not closed the batch.
-	Open          bool `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
+	Open bool `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
+	// lost_member is the id of a member that was cancelled or dropped, or whose outcome is unknown. lost_state says which.
+	LostMember    string `protobuf:"bytes,4,opt,name=lost_member,json=lostMember,proto3" json:"lost_member,omitempty"`
+	LostState     string `protobuf:"bytes,5,opt,name=lost_state,json=lostState,proto3" json:"lost_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4673,6 +4694,20 @@ func (x *HeldStep) GetOpen() bool {
 		return x.Open
 	}
 	return false
+}
+
+func (x *HeldStep) GetLostMember() string {
+	if x != nil {
+		return x.LostMember
+	}
+	return ""
+}
+
+func (x *HeldStep) GetLostState() string {
+	if x != nil {
+		return x.LostState
+	}
+	return ""
 }
 
 // RevisionRecord is what a revision of a pool has done for the flow since the producer started.
@@ -6925,7 +6960,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xf6\x1b\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xbd\x1c\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7013,15 +7048,22 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x11reports_revisions\x18` \x01(\bR\x10reportsRevisions\x12L\n" +
 	"\x11schedule_problems\x18d \x03(\v2\x1f.workpulling.v1.ScheduleProblemR\x10scheduleProblems\x12L\n" +
 	"\x11schedule_warnings\x18f \x03(\v2\x1f.workpulling.v1.ScheduleProblemR\x10scheduleWarnings\x125\n" +
-	"\theld_step\x18o \x01(\v2\x18.workpulling.v1.HeldStepR\bheldStep\x1aY\n" +
+	"\theld_step\x18o \x01(\v2\x18.workpulling.v1.HeldStepR\bheldStep\x12\x1d\n" +
+	"\n" +
+	"held_steps\x18p \x01(\x03R\theldSteps\x12&\n" +
+	"\x0fresults_at_risk\x18q \x01(\tR\rresultsAtRisk\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"U\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\x95\x01\n" +
 	"\bHeldStep\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x1f\n" +
 	"\vdead_letter\x18\x02 \x01(\tR\n" +
 	"deadLetter\x12\x12\n" +
-	"\x04open\x18\x03 \x01(\bR\x04open\"\xc6\x01\n" +
+	"\x04open\x18\x03 \x01(\bR\x04open\x12\x1f\n" +
+	"\vlost_member\x18\x04 \x01(\tR\n" +
+	"lostMember\x12\x1d\n" +
+	"\n" +
+	"lost_state\x18\x05 \x01(\tR\tlostState\"\xc6\x01\n" +
 	"\x0eRevisionRecord\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\tR\brevision\x12\x1c\n" +
