@@ -131,6 +131,9 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 		return o.lacksWorkers(text + ", and no worker is bound")
 	case s.GetJobs().GetBlockedKeys() > 0:
 		return stuck(text, "re-drive or drop the dead letters that block their keys")
+	case s.GetHeldStep() != nil:
+		held := o.state().HeldStep(s)
+		return stuck(text+"; "+held.Cause, held.Remedy)
 	case reasons.Sum(func(m waits.Meaning) bool { return m.Clock == waits.DueTime }) == unconfirmed:
 		return waiting(text, "wait until they are due, run them now with "+o.state().Command("workpulling jobs retry "+o.flow.Name+" ID")+
 			", or cancel them with "+o.state().Command("workpulling jobs cancel "+o.flow.Name+" ID"))

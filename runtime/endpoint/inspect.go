@@ -45,7 +45,7 @@ func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails
 	details.Worker = job.Worker
 	if stored.Status == queue.StatusStored {
 		details.JobProgress, err = jq.progress(ctx, stored.JobRef)
-		describeFinalStep(&details.JobInfo, &details.BlockedBy)
+		jq.describeFinalStep(&details.JobInfo, &details.BlockedBy)
 	}
 	return details, err
 }
@@ -190,7 +190,7 @@ func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]J
 			if info.Status == queue.StatusStored {
 				listed, _ = jq.controller.Describe(info.JobRef)
 			}
-			jobs[i] = summaryOf(info, listed)
+			jobs[i] = jq.summaryOf(info, listed)
 		}
 		jq.addExcusedFailures(jobs)
 	}); err != nil {
@@ -218,7 +218,7 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 	for i, info := range infos {
 		// The job may have ended meanwhile, and two keys may have one hash.
 		if info.Status == queue.StatusStored && q.matchesKeyAndID(info) {
-			page.Jobs = append(page.Jobs, summaryOf(info, listed[i]))
+			page.Jobs = append(page.Jobs, jq.summaryOf(info, listed[i]))
 		}
 	}
 	if err := jq.loop.call(ctx, func() { jq.addExcusedFailures(page.Jobs) }); err != nil {
@@ -264,19 +264,23 @@ func (q JobQuery) filter(jobs []JobSummary) []JobSummary {
 	return slices.DeleteFunc(jobs, func(job JobSummary) bool { return !q.Matches(job) })
 }
 
-func summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {
-	describeFinalStep(&info, &listed.BlockedBy)
+func (jq *jobQueries) summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {
+	jq.describeFinalStep(&info, &listed.BlockedBy)
 	return JobSummary{JobInfo: info, Phase: listed.Phase, Wait: listed.Wait, BlockedBy: listed.BlockedBy, Worker: listed.Worker, DelayReason: listed.DelayReason}
 }
 
-// describeFinalStep names the batch of a waiting final step in place of its delay.
-func describeFinalStep(info *queue.JobInfo, blockedBy *string) {
+// describeFinalStep says what a final step waits for, in place of its delay.
+func (jq *jobQueries) describeFinalStep(info *queue.JobInfo, blockedBy *string) {
 	if !waits.ForBatch(info.MessageID, info.StoredAt, info.Schedule.NotBefore) {
 		return
 	}
 	info.Schedule.NotBefore = time.Time{}
-	if *blockedBy == waits.Batch.Meaning().Text {
-		*blockedBy = fmt.Sprintf("the jobs of batch %q", strings.TrimPrefix(info.MessageID, waits.FinalStepPrefix))
+	if *blockedBy != waits.Batch.Meaning().Text {
+		return
+	}
+	*blockedBy = fmt.Sprintf("the jobs of batch %q", strings.TrimPrefix(info.MessageID, waits.FinalStepPrefix))
+	if held, _ := jq.queue.batches.HeldStepOf(info.MessageID); held.Member.State != "" {
+		*blockedBy = fmt.Sprintf("a person, because job %q of its batch %s", held.Member.ID, waits.Outcome(held.Member.State))
 	}
 }
 

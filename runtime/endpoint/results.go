@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -81,6 +82,35 @@ func (k *resultKeeper) enabled() bool {
 	return bounds != queue.ResultBounds{}
 }
 
+// nearlyFull reports whether the results take most of MaxBytes, so that the oldest may soon go.
+func (k *resultKeeper) nearlyFull() bool {
+	const warnAt = 0.8
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.bounds.MaxBytes > 0 && float64(k.counted.Bytes+k.added) >= warnAt*float64(k.bounds.MaxBytes)
+}
+
+// withoutExpired clears the results that are past their retention, unless a final step needs them.
+func (k *resultKeeper) withoutExpired(ctx context.Context, results ...queue.StoredResult) ([]queue.StoredResult, error) {
+	bounds, _ := k.get()
+	var old []int
+	for i, result := range results {
+		if result.MessageID != "" && k.clock.Since(result.StoredAt) > bounds.MaxAge {
+			old = append(old, i)
+		}
+	}
+	needed, err := k.queue.batches.Needed(ctx, mapped(old, func(i int) string { return results[i].MessageID }))
+	if err != nil {
+		return nil, fmt.Errorf("%w: finding the results that final steps need: %w", ErrUnavailable, err)
+	}
+	for _, i := range old {
+		if !needed[results[i].MessageID] {
+			results[i] = queue.StoredResult{}
+		}
+	}
+	return results, nil
+}
+
 func (k *resultKeeper) read(ctx context.Context, messageID string) (queue.StoredResult, error) {
 	if !k.enabled() {
 		return queue.StoredResult{}, ErrResultsOff
@@ -92,8 +122,11 @@ func (k *resultKeeper) read(ctx context.Context, messageID string) (queue.Stored
 	if err != nil {
 		return queue.StoredResult{}, queueError("reading a result", err)
 	}
-	if bounds, _ := k.get(); !ok || k.clock.Since(result.StoredAt) > bounds.MaxAge {
+	if !ok {
 		return queue.StoredResult{}, ErrNotFound
+	}
+	if readable, err := k.withoutExpired(ctx, result); err != nil || readable[0].MessageID == "" {
+		return queue.StoredResult{}, cmp.Or(err, ErrNotFound)
 	}
 	// A result outlives its job's id, which a newer job may have by now.
 	switch state, err := k.queue.findJob(ctx, messageID); {
@@ -117,13 +150,7 @@ func (k *resultKeeper) readMany(ctx context.Context, ids []string, maxBytes int6
 	if err != nil {
 		return nil, queueError("reading results", err)
 	}
-	bounds, _ := k.get()
-	for i := range results {
-		if k.clock.Since(results[i].StoredAt) > bounds.MaxAge {
-			results[i] = queue.StoredResult{}
-		}
-	}
-	return results, nil
+	return k.withoutExpired(ctx, results...)
 }
 
 // trimPause keeps a flow whose results are at their bound from following each write with a trim.
@@ -159,6 +186,7 @@ func (k *resultKeeper) trimOnce(ctx context.Context) (int, error) {
 	k.mu.Lock()
 	bounds, added := k.bounds, k.added
 	k.mu.Unlock()
+	bounds.MaxAge = k.keptAge(ctx, bounds.MaxAge)
 	// The expired results go first, so that whatever else has to go is an eviction.
 	epoch, byAge := k.queue.currentEpoch(), queue.ResultBounds{MaxAge: bounds.MaxAge, MaxBytes: math.MaxInt64}
 	expired, totals, err := k.queue.TrimResults(ctx, epoch, byAge, compactLimit)
@@ -185,6 +213,21 @@ func (k *resultKeeper) trimOnce(ctx context.Context) (int, error) {
 		k.evicted, k.evictedAt = k.evicted+int64(evicted), k.clock.Now()
 	}
 	return expired + evicted, nil
+}
+
+// keptAge extends the retention back to the oldest result that a final step may need. A queue trims
+// the oldest results first, so all later ones stay too.
+func (k *resultKeeper) keptAge(ctx context.Context, retention time.Duration) time.Duration {
+	const unlimited = 100 * 365 * 24 * time.Hour
+	if retention <= 0 {
+		return retention
+	}
+	needed, err := k.queue.batches.NeededAge(ctx)
+	if err != nil { // MaxBytes still applies
+		k.log.V(1).Info("finding the results that final steps need failed", "cause", err.Error())
+		return unlimited
+	}
+	return max(retention, needed)
 }
 
 // evictedSince reports whether a job has lost its result that ended at that time or later, and within the retention.

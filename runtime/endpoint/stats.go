@@ -25,8 +25,10 @@ type ProducerStats struct {
 	Tasks tasks.Report
 	// Occurrences counts the jobs of the flow's schedules.
 	Occurrences occurrences.Counts
-	// HeldStep is one of the final steps that wait for a person. BatchesLag says that earlier writes may yet release one.
-	HeldStep   batches.HeldStep
+	// HeldSteps counts the final steps that wait for a person, and HeldStep is the oldest.
+	HeldSteps int
+	HeldStep  batches.HeldStep
+	// BatchesLag says that earlier writes may yet release a final step.
 	BatchesLag bool
 	// Intake says whether new jobs are taken and stored jobs are dispatched.
 	Intake delivery.SetIntake
@@ -57,6 +59,8 @@ type ProducerStats struct {
 	EvictedResults int64
 	// EvictedResultsTotal counts all such results since the process started.
 	EvictedResultsTotal uint64
+	// ResultsAtRisk is the id of a batch whose final step needs its results, while the results are near MaxBytes.
+	ResultsAtRisk string
 	// Failures counts terminal failures by stage since the process started.
 	Failures map[delivery.Stage]uint64
 	// Refused counts refused identities and connections by label since the process started.
@@ -75,7 +79,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 			stats.TroubledKeys, unnamed = p.controller.TroubledKeys()
 		}
 		if stats.Waits[waits.Batch] > 0 { // on the loop, so that no release falls between the counts and these
-			stats.HeldStep = p.queue.batches.HeldStep()
+			stats.HeldStep, stats.HeldSteps = p.queue.batches.OldestHeldStep()
 			stats.BatchesLag = p.queue.batches.Lagging()
 		}
 	}); err != nil {
@@ -88,6 +92,9 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	_, stats.Results = p.results.get()
 	stats.EvictedResults = p.results.recentlyEvicted()
 	stats.EvictedResultsTotal = p.results.evictedTotal.Load()
+	if p.results.nearlyFull() {
+		stats.ResultsAtRisk, _ = p.queue.batches.OldestLink()
+	}
 	stats.ResultsOmitted += p.queue.omittedResults.Load()
 	stats.Orphans = max(0, p.orphans.lastCount.Load())
 	return stats, nil

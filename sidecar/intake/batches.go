@@ -76,11 +76,12 @@ func (i *Intake) listBatchResults(w http.ResponseWriter, r *http.Request, s jobs
 		return err
 	}
 	extendDeadline(w, 2*i.options.StoreTimeout)
-	items, next, err := s.BatchResults(r.Context(), r.PathValue("batch"), q.After, q.Limit)
+	page, err := s.BatchResults(r.Context(), r.PathValue("batch"), q.After, q.Limit)
 	if err != nil {
 		return err
 	}
-	body := marshal(jobjson.Page[jobjson.BatchResult]{Items: append([]jobjson.BatchResult{}, items...), Next: next})
+	page.Items = append([]jobjson.BatchResult{}, page.Items...) // an array, also if empty
+	body := marshal(page)
 	return i.whileHeld(body, func() { writeRaw(w, http.StatusOK, typeJSON, body) })
 }
 

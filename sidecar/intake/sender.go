@@ -24,7 +24,7 @@ const (
 	headerBatch = "Workpulling-Batch"
 	// headerAfter makes a single job the final step of the batch that it names.
 	headerAfter = "Workpulling-After"
-	// headerFanOut marks the members of a batch with a final step, so that a producer without those refuses them.
+	// headerFanOut marks the members of a fan-out, and says whether a final step follows.
 	headerFanOut = "Workpulling-Fan-Out"
 	// headerResume skips the jobs whose success the batch has on record.
 	headerResume = "Workpulling-Resume"
@@ -136,6 +136,14 @@ func (from *sender) readResumption(header http.Header) error {
 		from.AnyBatch = resume == "any"
 	default:
 		return malformed("the header %s must be true, any or false", headerResume)
+	}
+	switch fanOut := strings.Join(header.Values(headerFanOut), ","); fanOut {
+	case "", "false":
+	case "true", "without-step":
+		from.FanOut = true
+		from.StepFollows = fanOut == "true"
+	default:
+		return malformed("the header %s must be true, without-step or false", headerFanOut)
 	}
 	counts := header.Values(headerCancellations)
 	if len(counts) == 0 {

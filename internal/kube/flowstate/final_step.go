@@ -8,21 +8,41 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// heldStep says that the final step of a batch does not start without a person.
-func (f Flow) heldStep(s *protocolv1.FlowStats) Problem {
+// HeldStep says that the final step of a batch does not start without a person.
+func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	held := s.GetHeldStep()
 	if held == nil {
 		return Problem{}
 	}
 	step := waits.FinalStepPrefix + held.Batch
-	cause := "waits for a batch that is gone, as after a rollback"
+	cause := "waits for a batch that is gone"
 	remedy := "start the step with " + f.jobCommand("retry", step) + ", or cancel it with " + f.jobCommand("cancel", step)
-	if held.DeadLetter != "" {
+	switch {
+	case held.DeadLetter != "":
 		cause = fmt.Sprintf("waits for dead letter %q", held.DeadLetter)
-		remedy = "read why with " + f.ListDeadLetters() + ", then redrive or drop; or " + remedy
-	} else if held.Open {
+		remedy = "read why with " + f.ListDeadLetters() + ", then redrive or replace it; to go on without its result, " + remedy
+	case held.LostState != "":
+		cause = fmt.Sprintf("is held, because job %q %s", held.LostMember, waits.Outcome(held.LostState))
+		remedy = "replace that job; to go on without its result, " + remedy
+	case held.Open:
 		cause = "waits for a batch that is still open"
 		remedy = "repeat the submission or close the batch; or " + remedy
 	}
+	if others := s.GetHeldSteps() - 1; others > 0 {
+		cause += ", and " + Count(others, "other final step is", "other final steps are") + " held"
+		remedy += "; list them all with " + f.Command("workpulling jobs list "+f.Name+" --state held")
+	}
 	return Warning(v1alpha1.ReasonJobHeldBack, fmt.Sprintf("the final step %q %s", step, cause), remedy).about(Subject{Job: step})
+}
+
+// resultsAtRisk says that the results which a final step needs may soon be removed to make room.
+func (f Flow) resultsAtRisk(s *protocolv1.FlowStats) Problem {
+	batch := s.GetResultsAtRisk()
+	if batch == "" {
+		return Problem{}
+	}
+	cause := fmt.Sprintf("the results take more than 80%% of spec.results.maxBytes; at that limit the oldest go, "+
+		"and the final step of batch %q fails if it loses one", batch)
+	return Warning(v1alpha1.ReasonResultsEvicted, cause, "raise that limit, or let the step end; see what it waits for with "+
+		f.Command("workpulling batches status "+f.Name+" "+argument(batch, "BATCH")))
 }

@@ -219,11 +219,17 @@ func (s Service) RedriveBatch(ctx context.Context, name string, after int64, rea
 }
 
 // BatchResults returns the outcomes of one page of a batch's jobs, in the order in which they joined it.
-func (s Service) BatchResults(ctx context.Context, name string, after int64, limit int) (page []jobjson.BatchResult, next int64, err error) {
+func (s Service) BatchResults(ctx context.Context, name string, after int64, limit int) (page jobjson.BatchResults, err error) {
 	b, err := s.findBatchToRead(ctx, transport.VerbReadResult, name)
 	if err != nil {
-		return nil, 0, err
+		return page, err
 	}
+	page.Total = b.Size
+	page.Items, page.Next, err = s.readResults(ctx, b, after, limit)
+	return page, err
+}
+
+func (s Service) readResults(ctx context.Context, b *batches.Batch, after int64, limit int) (page []jobjson.BatchResult, next int64, err error) {
 	members, next, err := s.scanBatch(ctx, b, endpoint.JobQuery{After: after, Limit: pageLimit(limit)})
 	if err != nil {
 		return nil, 0, err

@@ -52,14 +52,8 @@ func (s *Server) FanOut(ctx context.Context, r *pb.FanOutRequest) (*pb.BatchStat
 	if err := service.CheckBatch(ctx, name); err != nil {
 		return nil, err
 	}
-	id := batches.ID(service.Caller.Owner(), name)
-	switch b, err := service.Producer.Batches().Get(ctx, id); {
-	case err != nil:
-		return nil, batchError(err)
-	case b != nil && b.Closed:
-		return batchStatusOf(service.batchView(ctx, b)), nil
-	}
-	request := Request{Submission: batches.Submission{Name: name, Resume: true, Cancellations: new(int64)}, Target: service.Producer}
+	submission := batches.Submission{Name: name, FanOut: true, StepFollows: r.GetStepFollows(), Cancellations: new(int64)}
+	request := Request{Submission: submission, Target: service.Producer}
 	if err := service.submitAll(ctx, request, r.GetMembers()...); err != nil || !r.GetLast() {
 		return &pb.BatchStatus{}, err
 	}
@@ -167,9 +161,9 @@ func (s *Server) ListBatchResults(ctx context.Context, r *pb.ListBatchResultsReq
 	if err != nil {
 		return nil, err
 	}
-	page, next, err := service.BatchResults(ctx, r.GetBatch(), cursorOf(r.GetAfter()), int(r.GetLimit()))
-	response := &pb.ListBatchResultsResponse{Next: next}
-	for _, o := range page {
+	page, err := service.BatchResults(ctx, r.GetBatch(), cursorOf(r.GetAfter()), int(r.GetLimit()))
+	response := &pb.ListBatchResultsResponse{Next: page.Next, Total: page.Total}
+	for _, o := range page.Items {
 		body := o.Body()
 		response.Results = append(response.Results, &pb.BatchResult{
 			Position: o.Position, MessageId: o.ID, State: o.State, Reason: o.Reason, Error: o.Error,
@@ -181,12 +175,16 @@ func (s *Server) ListBatchResults(ctx context.Context, r *pb.ListBatchResultsReq
 
 func batchStatusOf(b jobjson.Batch) *pb.BatchStatus {
 	c := b.Counts
-	return &pb.BatchStatus{
+	status := &pb.BatchStatus{
 		Id: b.ID, Name: b.Name, State: b.State, Total: b.Total,
 		Stored: c.Stored, Confirmed: c.Confirmed, DeadLettered: c.DeadLettered, Dropped: c.Dropped, Cancelled: c.Cancelled, Unknown: c.Unknown,
 		JobsPerSecond: b.JobsPerSecond, TimeLeft: durationpb.New(time.Duration(min(b.SecondsLeft, maxSecondsLeft)) * time.Second),
 		CreatedAt: timestamp(b.CreatedAt), CompletedAt: timestamp(b.CompletedAt),
 	}
+	if step := b.FinalStep; step.ID != "" {
+		status.FinalStep = &pb.FinalStep{MessageId: step.ID, State: step.State, HeldBy: step.HeldBy}
+	}
+	return status
 }
 
 // maxSecondsLeft is a century, because a time.Duration holds little more.

@@ -42,6 +42,7 @@ func (s Service) batchView(ctx context.Context, b *batches.Batch) jobjson.Batch 
 		Resumable: s.Producer.Batches().Resumable(b), Cancellations: b.Cancellations, HasFiles: b.HasFiles,
 		JobsPerSecond: s.Producer.Batches().Rate(b), Overwrites: b.Overwrites,
 	}
+	s.describeFinalStep(ctx, b, &view)
 	if b.Counts.Stored == 0 {
 		return view
 	}

@@ -61,7 +61,11 @@ func (s Service) AddToBatch(ctx context.Context, name string, jobs []batches.Job
 	if len(jobs) == 0 {
 		return nil
 	}
-	return batchError(s.Producer.Batches().Add(ctx, s.Caller.Owner(), name, jobs))
+	err := s.Producer.Batches().Add(ctx, s.Caller.Owner(), name, jobs)
+	if errors.Is(err, batches.ErrSealed) {
+		return joinError(name, err)
+	}
+	return batchError(err)
 }
 
 // announce must precede the caller's submissions that name a batch or replace a job. It fails like a
@@ -82,6 +86,9 @@ func joinError(name string, err error) error {
 	case errors.Is(err, batches.ErrCancelled):
 		return &Error{Problem: BatchCancelled, Text: fmt.Sprintf(
 			"batch %q was cancelled after this submission began; begin again to run its other jobs after all", name)}
+	case errors.Is(err, batches.ErrSealed):
+		return &Error{Problem: BatchSealed, Text: fmt.Sprintf(
+			"batch %q already has its final step, so it takes no new job; give the new jobs a batch with another name", name)}
 	case errors.Is(err, queue.ErrFull):
 		return &endpoint.QueueFullError{Reason: err.Error(), RetryAfter: fullPause}
 	}

@@ -6,37 +6,78 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/internal/runtime/waits"
-	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// submitFinalStep stores a job that waits for the request's batch, and closes that batch.
+func isFinalStep(id string) bool { return strings.HasPrefix(id, waits.FinalStepPrefix) }
+
+// submitFinalStep stores a job that waits for the request's batch, and seals that batch.
 func (s Service) submitFinalStep(ctx context.Context, r Request, e *Entry) {
 	id := batches.ID(r.Owner, r.Name)
-	if e.Err == nil {
-		e.Err = makeFinalStep(&e.Job, id)
-	}
-	if e.Err == nil {
-		e.Err = joinError(r.Name, s.Producer.Batches().Link(ctx, r.Submission, false))
-	}
-	e.digest = endpoint.Digest(e.Job)
-	r.store(ctx, []*Entry{e})
-	if e.Err != nil {
+	if e.becomeFinalStep(id); e.Err != nil {
 		return
 	}
-	ctx = context.WithoutCancel(ctx) // the step is stored, so the batch closes even if its submitter has gone
-	err := s.Producer.Batches().Link(ctx, r.Submission, true)
+	known, err := s.Producer.Batches().Link(ctx, r.Submission)
+	e.Err = joinError(r.Name, err)
+	if known != nil {
+		e.answerFrom(*known)
+	}
+	r.store(ctx, []*Entry{e})
+	if known == nil {
+		s.seal(ctx, r, id, e)
+	}
+}
+
+// replaceFinalStep stores a job in the place of a final step. It waits for the same batch.
+func (s Service) replaceFinalStep(ctx context.Context, r Request, e *Entry) {
+	id, entries := strings.TrimPrefix(e.Job.MessageID, waits.FinalStepPrefix), []*Entry{e}
+	e.becomeFinalStep(id)
+	s.plan(ctx, r.OnlySequence, entries)
+	if e.Err != nil || e.Plan.Answer != nil {
+		r.store(ctx, entries)
+		return
+	}
+	err := batches.ErrNoBatch // only a step that exists proves the caller's right to its batch
+	if e.Plan.Replaces != nil {
+		err = s.Producer.Batches().Relink(ctx, id)
+	}
+	if errors.Is(err, batches.ErrNoBatch) {
+		e.Err = &Error{Problem: AlreadyFinished, Text: "the final step or its batch is no longer kept, so nothing was replaced; submit a new batch"}
+		return
+	}
+	e.Err = joinError(id, err)
+	r.store(ctx, entries)
+	s.replan(ctx, r, entries)
+	s.seal(ctx, r, id, e)
+}
+
+// seal tells a batch of its final step, if that is stored.
+func (s Service) seal(ctx context.Context, r Request, batchID string, step *Entry) {
+	if step.Err != nil {
+		return
+	}
+	ctx = context.WithoutCancel(ctx) // the batch closes even if its submitter has gone
+	err := s.Producer.Batches().Seal(ctx, batchID, r.Submission, step.member())
 	if errors.Is(err, batches.ErrCancelled) { // the cancellation may have missed the step
-		_, cancelErr := s.cancelFinalStep(ctx, id, s.Caller.audit("its batch was cancelled"))
+		_, cancelErr := s.cancelFinalStep(ctx, batchID, s.Caller.audit("its batch was cancelled"))
 		err = cmp.Or(cancelErr, err)
 	}
-	e.Err = joinError(r.Name, err)
+	step.Err = joinError(r.Name, err)
+}
+
+func (e *Entry) becomeFinalStep(batchID string) {
+	if e.Err == nil {
+		e.Err = makeFinalStep(&e.Job, batchID)
+	}
+	e.digest = endpoint.Digest(e.Job)
 }
 
 func makeFinalStep(job *protocol.Job, batchID string) error {
@@ -80,26 +121,48 @@ func (s Service) cancelFinalStep(ctx context.Context, batchID, audit string) (en
 	return s.Producer.CancelEach(ctx, []queue.JobRef{{MessageID: id, StoreSeq: step.StoreSeq}}, audit)
 }
 
-// cancelFinalSteps cancels the waiting final steps that a query selects, and counts them. It must precede
-// the query's first page, because cancelling the members of a batch releases its step.
-func (s Service) cancelFinalSteps(ctx context.Context, q endpoint.JobQuery, audit string) (cancelled int, err error) {
-	if strings.HasPrefix(waits.FinalStepPrefix, q.IDPrefix) { //nolint:gocritic // the filter is the shorter one
-		q.IDPrefix = waits.FinalStepPrefix
-	}
-	selectsSteps := cmp.Or(q.State, queue.StatusStored) == queue.StatusStored && strings.HasPrefix(q.IDPrefix, waits.FinalStepPrefix)
-	if q.After > 0 || !selectsSteps {
-		return 0, nil
-	}
-	if stats, err := s.Producer.Stats(ctx); err != nil || stats.Waits[waits.Batch] == 0 {
-		return 0, err
-	}
-	q.State = string(delivery.JobScheduled)
-	for {
-		done, err := s.Producer.CancelJobs(ctx, q, audit)
-		cancelled += done.Cancelled
-		if err != nil || done.Next == 0 {
-			return cancelled, err
+// describeFinalStep adds a batch's final step to its view. If the queue cannot be read, the step counts as unfinished.
+func (s Service) describeFinalStep(ctx context.Context, b *batches.Batch, view *jobjson.Batch) {
+	step, err := s.Producer.Batches().Step(ctx, b)
+	view.FinalStep = jobjson.FinalStep{ID: b.Step.ID, State: step.State}
+	switch {
+	case err != nil:
+		view.FinalStep.State = jobjson.StepWaiting
+	case step.State == queue.StatusDeadLettered:
+		view.Blocked = "The final step is a dead letter. Redrive, replace or drop it."
+	case step.HeldBy.State != "":
+		view.FinalStep.State = jobjson.StepHeld
+		member := "a job"
+		if step.HeldBy.ID != "" && s.mayKnowJobsOf(ctx, b.Owner) {
+			view.FinalStep.HeldBy = step.HeldBy.ID
+			view.FinalStep.HeldByState = step.HeldBy.State
+			member = fmt.Sprintf("job %q", step.HeldBy.ID)
 		}
-		q.After = done.Next
+		view.Blocked = fmt.Sprintf("The final step is held, because %s %s. "+
+			"Redrive or replace each job that has not succeeded, run the step without their results, or cancel it.", member, waits.Outcome(step.HeldBy.State))
+	case step.Waiting:
+		view.FinalStep.State = jobjson.StepWaiting
 	}
+}
+
+// heldSteps is Producer.ListJobs for jobjson.StateHeld.
+func (s Service) heldSteps(ctx context.Context, q endpoint.JobQuery) (page endpoint.JobPage, err error) {
+	var sequences []int64
+	for _, step := range s.Producer.Batches().HeldSteps() {
+		if len(sequences) == pageLimit(q.Limit) {
+			page.Next = sequences[len(sequences)-1]
+			break
+		}
+		if step.Sequence > q.After {
+			sequences = append(sequences, step.Sequence)
+		}
+	}
+	page.Jobs, err = s.Producer.DescribeJobs(ctx, sequences)
+	page.Jobs = slices.DeleteFunc(page.Jobs, func(job endpoint.JobSummary) bool { return !s.isHeld(job) || !q.Matches(job) })
+	return page, err
+}
+
+func (s Service) isHeld(job endpoint.JobSummary) bool {
+	_, held := s.Producer.Batches().HeldStepOf(job.MessageID)
+	return held && job.Wait == waits.Batch
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Jobs returns one page of the flow's jobs. Besides a state or a phase, it takes jobjson.StateRetrying.
+// Jobs returns one page of the flow's jobs. Besides a state or a phase, it takes jobjson.StateRetrying and StateHeld.
 func (s Service) Jobs(ctx context.Context, q endpoint.JobQuery) (endpoint.JobPage, error) {
 	page, err := s.readJobs(ctx, q)
 	texts := make([]jobText, len(page.Jobs))
@@ -21,6 +21,9 @@ func (s Service) Jobs(ctx context.Context, q endpoint.JobQuery) (endpoint.JobPag
 }
 
 func (s Service) readJobs(ctx context.Context, q endpoint.JobQuery) (endpoint.JobPage, error) {
+	if q.State == jobjson.StateHeld {
+		return s.heldSteps(ctx, q)
+	}
 	if q.State != jobjson.StateRetrying {
 		return s.Producer.ListJobs(ctx, q)
 	}

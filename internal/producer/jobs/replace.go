@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -31,9 +29,9 @@ const concurrentPlans = 8
 type ReplacementPlan struct {
 	// Replaces goes with the submission. The producer ignores it if a worker holds the job by then.
 	Replaces *protocol.Replacement
-	// Succeeded, unless nil, is the answer: the job's success is on record, and nothing is submitted.
-	Succeeded *protocol.Stored
-	// ContentUnchecked is set with Succeeded if the job's digest is gone, so that any content is a repeat.
+	// Answer, unless nil, comes from a record that outlasts the job, and nothing is submitted.
+	Answer *protocol.Stored
+	// ContentUnchecked is set with Answer if the job's digest is gone, so that any content is a repeat.
 	ContentUnchecked bool
 
 	// made is false for a job that was refused before it had a plan.
@@ -46,7 +44,7 @@ type ReplacementPlan struct {
 // is changing. The submission then needs a new plan, so that the last of several replacements wins.
 func (p ReplacementPlan) outdated(stored protocol.Stored, err error) bool {
 	switch {
-	case !p.made || p.Succeeded != nil || stored.Verdict == protocol.StoredNew:
+	case !p.made || p.Answer != nil || stored.Verdict == protocol.StoredNew:
 		return false
 	case stored.StoreSeq == 0:
 		_, full := errors.AsType[*endpoint.QueueFullError](err) // no plan helps with that
@@ -58,7 +56,7 @@ func (p ReplacementPlan) outdated(stored protocol.Stored, err error) bool {
 // notReplaced explains a protocol.BodyMismatch of the planned submission. It also returns the state
 // of the job that stays.
 func (p ReplacementPlan) notReplaced() (reason, state string) {
-	if p.Succeeded != nil {
+	if p.Answer != nil {
 		return "the job of this id has succeeded with other content or options, so it was not replaced; use a new id", queue.StatusConfirmed
 	}
 	return "a worker holds the job of this id, so it was not replaced; cancel it first, or use a new id", queue.StatusStored
@@ -108,9 +106,6 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequ
 	if err := s.mayReplace(ctx, old); err != nil {
 		return ReplacementPlan{}, err
 	}
-	if old.Status == queue.StatusStored && old.Attempts == 0 && strings.HasPrefix(old.MessageID, waits.FinalStepPrefix) {
-		return ReplacementPlan{}, &Error{NotFinished, "the job is a batch's final step, and its replacement would not wait; cancel it first", old.JobRef}
-	}
 	if old.CancelRequested {
 		return ReplacementPlan{}, &Error{NotFinished, "the job is being cancelled, and a worker may still run it; replace it when it has ended", old.JobRef}
 	}
@@ -153,7 +148,7 @@ func (s Service) compare(ctx context.Context, e *Entry) error {
 	e.Stored = protocol.Stored{MessageID: old.MessageID, StoreSeq: old.StoreSeq}
 	if old.Status == queue.StatusConfirmed {
 		e.State = old.Status
-		e.Stored = *keepSuccess(e.Job, old).Succeeded
+		e.Stored = *keepSuccess(e.Job, old).Answer
 		if e.Stored.Verdict == protocol.BodyMismatch {
 			return &Error{Problem: Mismatch, Text: "the job of this id has succeeded with other content or options"}
 		}
@@ -185,11 +180,11 @@ func (s Service) checkKey(ctx context.Context, job protocol.Job, old queue.JobIn
 // remembers the content.
 func keepSuccess(job protocol.Job, old Record) ReplacementPlan {
 	if !old.forgotten {
-		return ReplacementPlan{Succeeded: succeeded(old.MessageID, old.StoreSeq, endpoint.Repeats(job, old.digest))}
+		return ReplacementPlan{Answer: succeeded(old.MessageID, old.StoreSeq, endpoint.Repeats(job, old.digest))}
 	}
 	unchecked := old.member.Digest == 0
 	repeats := unchecked || old.member.Digest == batches.ShortDigest(endpoint.Digest(job))
-	return ReplacementPlan{Succeeded: succeeded(old.MessageID, old.StoreSeq, repeats), ContentUnchecked: unchecked}
+	return ReplacementPlan{Answer: succeeded(old.MessageID, old.StoreSeq, repeats), ContentUnchecked: unchecked}
 }
 
 func succeeded(id string, seq int64, repeats bool) *protocol.Stored {
@@ -198,6 +193,20 @@ func succeeded(id string, seq int64, repeats bool) *protocol.Stored {
 		answer.Verdict = protocol.AlreadyConfirmed
 	}
 	return answer
+}
+
+// answerFrom answers the repeat of a fan-out's member or final step from its batch's record.
+func (e *Entry) answerFrom(record batches.Member) {
+	answer := &protocol.Stored{MessageID: record.ID, StoreSeq: record.Sequence, Verdict: protocol.AlreadyDeadLettered}
+	switch {
+	case !record.Repeats(batches.ShortDigest(e.digest)):
+		answer.Verdict = protocol.BodyMismatch
+	case record.State == queue.StatusStored:
+		answer.Verdict = protocol.AlreadyStored
+	case record.State == queue.StatusConfirmed:
+		answer.Verdict = protocol.AlreadyConfirmed
+	}
+	e.Plan.Answer = answer
 }
 
 // changesNothing reports whether a job with the same digest would only start its attempts again. No

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -61,15 +62,15 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		FailingJob: s.FailingJob, FailingJobRetrySeconds: int64(s.FailingJobRetriedFor / time.Second), DelayReason: s.DelayReason,
 		FailingJobType: s.FailingJobFailure.Type, FailingJobReason: protocol.WithoutResponse(s.FailingJobFailure.Reason),
 		LastAttemptJob: s.LastAttemptJob, LastAttemptWorker: s.LastAttemptWorker, JudgesWorkers: true, HistoryLoss: int64(s.HistoryLoss),
-		WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
+		HeldSteps: int64(s.HeldSteps), ResultsAtRisk: s.ResultsAtRisk, WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
 		Jobs: &protocolv1.JobCounts{
 			Scheduled: int64(s.Jobs.Scheduled), Blocked: int64(s.Jobs.Blocked), Runnable: int64(s.Jobs.Runnable), Running: int64(s.Jobs.Running),
 			WantedSlots: int64(s.WantedSlots), Outage: s.Outage, BlockedKeys: int64(s.BlockedKeys),
 			FailingKeys: int64(s.FailingKeys), FullKeys: int64(s.FullKeys), Retrying: int64(s.RetryingJobs), Waits: s.Waits[:],
 		},
 	}
-	if step := s.HeldStep; step.Batch != "" {
-		out.HeldStep = &protocolv1.HeldStep{Batch: step.Batch, DeadLetter: step.DeadLetter, Open: step.Open}
+	if s.HeldSteps > 0 {
+		out.HeldStep = heldStepOf(s.HeldStep)
 	}
 	if s.LoadProgress != "" && s.QueueAvailable {
 		out.QueueMessage = s.LoadProgress
@@ -122,6 +123,13 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		})
 	}
 	return out
+}
+
+func heldStepOf(step batches.HeldStep) *protocolv1.HeldStep {
+	if step.Member.State == queue.StatusDeadLettered {
+		return &protocolv1.HeldStep{Batch: step.Batch, DeadLetter: step.Member.ID}
+	}
+	return &protocolv1.HeldStep{Batch: step.Batch, LostMember: step.Member.ID, LostState: step.Member.State}
 }
 
 // failureOf is the end of the delivery, or else what keeps the queue from it for a minute already and may yet heal.

@@ -12,8 +12,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Retry ends the back-off of the jobs with these sequences, and returns how many are due. It leaves out
-// a job that has not failed, is at a worker, or waits for a delay that its handler asked for.
+// Retry ends the back-off of the jobs with these sequences, or releases them if they are held final steps.
+// It returns how many are due. It leaves out any other job that has not failed, is at a worker, or waits
+// for a delay that its handler asked for.
 func (s Service) Retry(ctx context.Context, sequences []int64, reason string) (int, error) {
 	if len(sequences) == 0 || len(sequences) > jobjson.MaxRetries {
 		return 0, fmt.Errorf("%w: name between 1 and %d jobs by their sequence", protocol.ErrInvalid, jobjson.MaxRetries)
@@ -24,7 +25,7 @@ func (s Service) Retry(ctx context.Context, sequences []int64, reason string) (i
 	}
 	var refs []queue.JobRef
 	for _, job := range found {
-		if !retrying(job) {
+		if !retrying(job) && !s.isHeld(job) {
 			continue
 		}
 		switch delayed, err := s.delayedByHandler(ctx, job); {
@@ -54,8 +55,8 @@ func (s Service) delayedByHandler(ctx context.Context, job endpoint.JobSummary) 
 	return n > 0 && details.History[n-1].Outcome == protocol.Delayed, err
 }
 
-// cancelRetrying is Producer.CancelJobs for jobjson.StateRetrying.
-func (s Service) cancelRetrying(ctx context.Context, q endpoint.JobQuery, audit string) (endpoint.BulkCancellation, error) {
+// cancelListed is Producer.CancelJobs for the states that only readJobs knows.
+func (s Service) cancelListed(ctx context.Context, q endpoint.JobQuery, audit string) (endpoint.BulkCancellation, error) {
 	if q.Limit <= 0 {
 		q.Limit = MaxPage
 	}

@@ -159,15 +159,10 @@ func (s Service) CancelMany(ctx context.Context, q endpoint.JobQuery, reason str
 			"%w: choose the jobs by state, key, type, time or id prefix; the state %s matches every unfinished job", protocol.ErrInvalid, queue.StatusStored)
 	}
 	cancel := s.Producer.CancelJobs
-	if q.State == jobjson.StateRetrying {
-		cancel = s.cancelRetrying
-	}
-	steps, err := s.cancelFinalSteps(ctx, q, s.Caller.audit(reason))
-	if err != nil {
-		return endpoint.BulkCancellation{}, err
+	if q.State == jobjson.StateRetrying || q.State == jobjson.StateHeld {
+		cancel = s.cancelListed
 	}
 	done, err := cancel(ctx, q, s.Caller.audit(reason))
-	done.Cancelled += steps
 	if err == nil {
 		s.logDecision("Jobs were cancelled", reason, "state", q.State, "key", q.Key, "idPrefix", q.IDPrefix, "type", q.Type,
 			"cancelled", done.Cancelled, "requested", done.Requested)

@@ -92,6 +92,10 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 		s.submitFinalStep(ctx, r, all[0])
 		return
 	}
+	if r.Replace && len(all) == 1 && isFinalStep(all[0].Job.MessageID) {
+		s.replaceFinalStep(ctx, r, all[0])
+		return
+	}
 	if r.Name == "" && !r.Replace {
 		r.store(ctx, all)
 		return
@@ -105,8 +109,8 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 		return
 	}
 	for _, e := range all {
-		if sequence, ok := intent.Succeeded[e.Job.MessageID]; ok {
-			e.Plan.Succeeded = succeeded(e.Job.MessageID, sequence, true)
+		if record, ok := intent.Known[e.Job.MessageID]; ok {
+			e.answerFrom(record)
 		}
 	}
 	r.store(ctx, all)
@@ -120,7 +124,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 func (r *Request) store(ctx context.Context, entries []*Entry) {
 	submissions := make([]endpoint.Submission, 0, len(entries))
 	for _, e := range entries {
-		if e.Err == nil && e.Plan.Succeeded == nil {
+		if e.Err == nil && e.Plan.Answer == nil {
 			submissions = append(submissions, endpoint.Submission{Job: e.Job, Digest: e.digest, Submitter: r.Owner, Replaces: e.Plan.Replaces})
 		}
 	}
@@ -129,8 +133,8 @@ func (r *Request) store(ctx context.Context, entries []*Entry) {
 		answers = r.Target.SubmitBatch(ctx, submissions)
 	}
 	for _, e := range entries {
-		if e.Err == nil && e.Plan.Succeeded != nil {
-			r.applyVerdict(ctx, e, *e.Plan.Succeeded)
+		if e.Err == nil && e.Plan.Answer != nil {
+			r.applyVerdict(ctx, e, *e.Plan.Answer)
 		} else if e.Err == nil {
 			e.Receipt = answers[0].Receipt
 			e.Err = answers[0].Err

@@ -83,6 +83,8 @@ type Batch struct {
 	Size   int64  `json:"size"`
 	Counts Counts `json:"counts"`
 	Closed bool   `json:"closed,omitzero"`
+	// Step is the final step, whose state is copied only when it has ended. A batch with one takes no new members.
+	Step Member `json:"step,omitzero"`
 	// Reclose is set while a batch that was closed is open for redrives or replacements.
 	Reclose bool `json:"reclose,omitzero"`
 	// HasFiles is set once a member has the name of a file.

@@ -9,6 +9,8 @@
 //     concerns cannot complete until its jobs have reached them.
 //   - One goroutine changes the records, in atomic steps. A batch completes in the step that adds its
 //     callback.
+//   - A final step is released only if every member has succeeded. Its batch is linked from before the
+//     step is stored until it has ended.
 //   - Memory use depends neither on the size of a batch nor on the number of batches, except for a
-//     few bytes for each finished batch.
+//     few bytes for each finished or linked batch.
 package batches

@@ -32,7 +32,11 @@ type Submission struct {
 	Replace bool  `json:"replace,omitzero"`
 	Redrive bool  `json:"redrive,omitzero"`
 	Jobs    []Job `json:"jobs"`
+	// StepFollows keeps the results of the batch for a final step that is not stored yet.
+	StepFollows bool `json:"stepFollows,omitzero"`
 
+	// FanOut leaves out the jobs that the batch has, whatever became of them. A sealed batch always does.
+	FanOut bool `json:"-"`
 	// Resume leaves out the jobs whose success the batch has on record. With AnyBatch, the record can be
 	// another batch's.
 	Resume   bool `json:"-"`
@@ -52,8 +56,8 @@ func (s *Submission) cancelled(b *Batch) bool {
 // Intent is the durable record of a Submission that has not reached its batches yet. They cannot
 // complete while it exists. Its owner ends it with Finish.
 type Intent struct {
-	// Succeeded has the sequences of the jobs that Submission.Resume has left out, by id.
-	Succeeded map[string]int64
+	// Known has the records of the jobs that Submission.Resume or FanOut has left out, by id.
+	Known map[string]Member
 
 	tracker    *Tracker
 	submission Submission
@@ -124,13 +128,17 @@ func (x *transaction) announce(in *Intent) error {
 	if s.Name != "" {
 		b = x.named(ID(s.Owner, s.Name))
 	}
-	if s.cancelled(b) {
+	x.sealIfStepExists(b)
+	in.batches = x.concerned(s)
+	in.Known = x.known(s, b)
+	s.Jobs = slices.DeleteFunc(slices.Clone(s.Jobs), func(job Job) bool { return in.Known[job.MessageID].ID != "" })
+	// A fan-out that adds nothing is no submitter to stop, so that its parent can go on.
+	onlyRepeats := s.FanOut && len(s.Jobs) == 0
+	if s.cancelled(b) && !onlyRepeats {
 		return ErrCancelled
 	}
-	in.batches = x.concerned(s)
-	if s.Resume {
-		in.Succeeded = x.succeeded(s.Jobs, func(of *Batch) bool { return s.AnyBatch || of == b })
-		s.Jobs = slices.DeleteFunc(slices.Clone(s.Jobs), func(job Job) bool { return in.Succeeded[job.MessageID] != 0 })
+	if err := x.checkSeal(b, s.Jobs); err != nil {
+		return err
 	}
 	if len(in.batches) == 0 || len(s.Jobs) == 0 || x.err != nil {
 		return nil //nolint:nilerr // the transaction reports it
@@ -167,20 +175,54 @@ func (x *transaction) concerned(s *Submission) map[string]bool {
 	return ids
 }
 
-// succeeded returns the sequences of the jobs that have succeeded with the same content, in a batch
+// known returns the records that answer jobs of a submission in place of the queue. b can be nil.
+func (x *transaction) known(s *Submission, b *Batch) map[string]Member {
+	switch {
+	case b != nil && (s.FanOut || b.sealed()) && !s.Replace:
+		known := map[string]Member{}
+		for _, m := range x.acknowledged(x.membersAmong(b, s.Jobs)) {
+			known[m.ID] = m
+		}
+		return known
+	case s.Resume:
+		return x.succeeded(s.Jobs, func(of *Batch) bool { return s.AnyBatch || of == b })
+	}
+	return nil
+}
+
+// acknowledged removes the records whose jobs are not acknowledged. Their repeats must reach the queue,
+// which otherwise keeps them as orphans.
+func (x *transaction) acknowledged(records []Member) []Member {
+	if len(records) == 0 || x.err != nil {
+		return nil
+	}
+	sequences := make([]int64, len(records))
+	for i, m := range records {
+		sequences[i] = m.Sequence
+	}
+	var jobs []queue.JobInfo
+	jobs, x.err = x.options.Queue.DescribeJobs(x.ctx, sequences)
+	orphans := map[queue.JobRef]bool{}
+	for _, job := range jobs {
+		orphans[job.JobRef] = !job.Accepted
+	}
+	return slices.DeleteFunc(records, func(m Member) bool { return orphans[m.Ref()] && !m.Corrected })
+}
+
+// succeeded returns the records of the jobs that have succeeded with the same content, in a batch
 // that counts.
-func (x *transaction) succeeded(jobs []Job, counts func(*Batch) bool) map[string]int64 {
+func (x *transaction) succeeded(jobs []Job, counts func(*Batch) bool) map[string]Member {
 	x.prefetchJobs(idsOf(jobs))
-	sequences, edited := map[string]int64{}, map[string]bool{}
+	records, edited := map[string]Member{}, map[string]bool{}
 	for _, job := range jobs {
 		if m := x.locate(job.MessageID); m.Member != nil && counts(m.batch) && m.State == queue.StatusConfirmed && m.Digest == job.Digest {
-			sequences[job.MessageID] = m.Sequence
+			records[job.MessageID] = *m.Member
 		} else {
 			edited[job.MessageID] = true
 		}
 	}
-	maps.DeleteFunc(sequences, func(id string, _ int64) bool { return edited[id] }) // an id can occur twice
-	return sequences
+	maps.DeleteFunc(records, func(id string, _ Member) bool { return edited[id] }) // an id can occur twice
+	return records
 }
 
 // Finish makes the stored jobs members, and returns when that is durable. If undecided is set, more of
@@ -229,13 +271,16 @@ func (t *Tracker) register(in *Intent) {
 
 // forget drops an intent that has no records any more.
 func (t *Tracker) forget(in *Intent) {
-	if len(in.keys) == 0 {
-		return
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.intents, in.keys[0])
-	close(in.ended)
+	t.forgetLocked(in)
+}
+
+func (t *Tracker) forgetLocked(in *Intent) {
+	if len(in.keys) > 0 {
+		delete(t.intents, in.keys[0])
+		close(in.ended)
+	}
 }
 
 // end removes an intent, and lets the commit complete the batches that have waited for it.

@@ -35,11 +35,36 @@ func idsOf(jobs []Job) []string {
 // Add makes jobs that were stored without a batch members of an owner's batch, which it creates or
 // reopens, and returns when that is durable. The jobs of other accounts are left out.
 func (t *Tracker) Add(ctx context.Context, owner, name string, jobs []Job) error {
+	var refusal error
 	_, err := t.update(ctx, len(jobs), func(x *transaction) *Batch {
-		x.add(Submission{Owner: owner, Name: name}, jobs)
+		b := x.named(ID(owner, name))
+		x.sealIfStepExists(b)
+		refusal = x.checkSeal(b, jobs)
+		if refusal == nil {
+			x.add(Submission{Owner: owner, Name: name}, jobs)
+		}
 		return nil
 	})
-	return err
+	return cmp.Or(err, refusal)
+}
+
+// checkSeal returns ErrSealed if a batch, which can be nil, has its final step and lacks one of the jobs.
+func (x *transaction) checkSeal(b *Batch, jobs []Job) error {
+	if b.sealed() && len(x.membersAmong(b, jobs)) < len(jobs) {
+		return ErrSealed
+	}
+	return nil
+}
+
+// membersAmong returns the records of those jobs that are members of a batch.
+func (x *transaction) membersAmong(b *Batch, jobs []Job) (members []Member) {
+	x.prefetchJobs(idsOf(jobs))
+	for _, job := range jobs {
+		if m := x.locate(job.MessageID); m.batch == b {
+			members = append(members, *m.Member)
+		}
+	}
+	return members
 }
 
 // add makes the stored jobs of a submission members. A job that is already a member stays in its
@@ -73,19 +98,24 @@ func (x *transaction) add(s Submission, jobs []Job) {
 					b.Overwrites++
 				}
 			}
-			b.Closed, b.Reclose = false, false
+			if !b.sealed() { // otherwise the job was announced before the step was stored
+				b.Closed, b.Reclose = false, false
+			}
 		case m.batch == b:
 			b.openTemporarily(x.now)
 		case s.Name != "":
 			x.hold(m.batch, id)
 		}
 		x.assign(m, job.StoreSeq, s.Owner)
-		m.Digest = job.Digest
+		m.Digest, m.Corrected = job.Digest, continues && s.Replace
 		if !strings.HasSuffix(m.File, "/"+job.File) { // a file that is corrected alone keeps its folders
 			m.File = cmp.Or(job.File, m.File)
 		}
 		m.batch.HasFiles = m.batch.HasFiles || m.File != ""
 		joined = append(joined, m)
+	}
+	if s.StepFollows && b != nil && !b.sealed() {
+		x.link(b)
 	}
 	x.refresh(joined, nil)
 }

@@ -87,10 +87,9 @@ func (t *Tracker) checkAll(ctx context.Context) error {
 		return err
 	}
 	t.watchedEpoch.Store(uint64(epoch))
-	if err := t.checkAllSteps(ctx); err != nil {
-		return err
-	}
-	if err := t.Flush(ctx); err != nil || t.watched.Load() == 0 { // it resolves the stored intents
+	err := t.Flush(ctx) // it loads the links, and resolves the stored intents
+	t.checkAllSteps()
+	if err != nil || t.watched.Load() == 0 {
 		return err
 	}
 	return t.each(ctx, func(b *Batch) error {

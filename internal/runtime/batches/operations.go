@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"math"
 	"path"
+	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -116,8 +118,11 @@ func (t *Tracker) IsOtherFile(ctx context.Context, id, file string) (bool, error
 	return m.Member != nil && m.File != "" && m.batch.Size > 1 && path.Base(m.File) != path.Base(file), x.err
 }
 
-// BatchOf returns the batch of which a job is a member. It is nil after an error.
+// BatchOf returns the batch of which a job is a member or the final step. It is nil after an error.
 func (t *Tracker) BatchOf(ctx context.Context, ref queue.JobRef) *Batch {
+	if id, isStep := strings.CutPrefix(ref.MessageID, waits.FinalStepPrefix); isStep {
+		return t.begin(ctx).named(id)
+	}
 	if m := t.begin(ctx).locate(ref.MessageID); m.Member != nil && m.Sequence == ref.StoreSeq {
 		return m.batch
 	}

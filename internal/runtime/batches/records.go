@@ -54,7 +54,7 @@ func holdKey(id, number string) string { return "h/" + id + Separator + number }
 // The holds lie between these keys.
 const firstHoldKey, lastHoldKey = "h/", "h0"
 
-// linkKey says that the batch with an id has a final step that may still wait. Earlier releases ignore it.
+// linkKey says that the batch with an id has a final step that is to come, or has not ended.
 func linkKey(id string) string { return firstLinkKey + id }
 
 // The links lie between these keys.
@@ -95,6 +95,8 @@ type Member struct {
 	State string `json:"state"`
 	// Digest is the ShortDigest of the job, or 0 if it is unknown.
 	Digest uint32 `json:"sum,omitzero"`
+	// Corrected is set if the job has replaced the one that was first submitted.
+	Corrected bool `json:"corrected,omitzero"`
 	// Foreign is set if another account than the batch's owner has replaced the job.
 	Foreign bool `json:"foreign,omitzero"`
 	// File is the name of the file that the job was made of, or empty.
@@ -115,6 +117,11 @@ func FileName(name string) string {
 
 // Ref names the member's job.
 func (m *Member) Ref() queue.JobRef { return queue.JobRef{MessageID: m.ID, StoreSeq: m.Sequence} }
+
+// Repeats reports whether a submission with a ShortDigest is the one that the record stands for.
+func (m *Member) Repeats(digest uint32) bool {
+	return m.Corrected || m.Digest == 0 || m.Digest == digest
+}
 
 // ShortDigest is enough to notice that a job was edited, but not to resist a forgery.
 func ShortDigest(digest queue.Digest) uint32 { return max(binary.BigEndian.Uint32(digest[:]), 1) }

@@ -26,10 +26,13 @@ const maxChanges = 100_000
 // Applied notes a write, whatever its error. It does not block.
 func (t *Tracker) Applied(write *queue.Batch, err error) {
 	for _, moved := range write.Reschedules {
-		t.checkHeldStep(moved.MessageID)
+		t.checkIfStep(moved.MessageID)
 	}
 	for _, cancel := range write.Cancels {
-		t.checkHeldStep(cancel.MessageID)
+		t.checkIfStep(cancel.MessageID)
+	}
+	for _, ref := range write.Confirms {
+		t.checkIfStep(ref.MessageID)
 	}
 	if t.watched.Load() == 0 {
 		return
@@ -60,6 +63,7 @@ func (t *Tracker) Redriven(ref queue.JobRef, err error) {
 
 // Dropped notes the drop of a dead letter, whatever its error.
 func (t *Tracker) Dropped(ref queue.JobRef, err error) {
+	t.checkIfStep(ref.MessageID)
 	t.note(ref, change{outcome: queue.StatusDropped}, err)
 }
 

@@ -50,9 +50,7 @@ func (t *Tracker) sweep(ctx context.Context, known *witnesses) error {
 		return err
 	}
 	*known = found
-	if err := t.checkAllSteps(ctx); err != nil {
-		return err
-	}
+	t.checkAllSteps()
 	return t.removeWith(ctx, (*transaction).removeStaleHolds)
 }
 
@@ -60,11 +58,11 @@ func (t *Tracker) sweep(ctx context.Context, known *witnesses) error {
 func (x *transaction) removable(finished []*Batch, known, found witnesses) (removable []*Batch) {
 	var likely []queue.JobRef
 	for _, b := range finished {
-		likely = append(likely, b.LastEnded, b.LastConfirmed, known[b.Number])
+		likely = append(likely, b.LastEnded, b.LastConfirmed, b.Step.Ref(), known[b.Number])
 	}
 	kept := x.kept(likely)
 	for _, b := range finished {
-		if kept[b.LastEnded] || kept[b.LastConfirmed] {
+		if kept[b.LastEnded] || kept[b.LastConfirmed] || kept[b.Step.Ref()] {
 			continue
 		}
 		witness, ok := known[b.Number], kept[known[b.Number]]

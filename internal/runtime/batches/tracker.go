@@ -77,10 +77,10 @@ type Tracker struct {
 	stepsDue chan struct{} // holds a token while there are stepsToCheck
 	stopped  chan struct{}
 
-	// intentsEpoch is the load whose stored intents are in intents, and announced counts their records.
-	// Both belong to Run.
-	intentsEpoch queue.Epoch
-	announced    uint64
+	// loadedEpoch is the load whose stored intents and links are in memory.
+	loadedEpoch atomic.Uint64
+	// announced counts the records of intents. It belongs to Run.
+	announced uint64
 
 	mu      sync.Mutex
 	changes map[string]change
@@ -88,6 +88,8 @@ type Tracker struct {
 	// held says, by their numbers, when batches close again by themselves. Only Run changes it.
 	held    map[int64]time.Time
 	largest []Batch
+	// links says when the linked batches were created, by their ids. The time is zero if the batch is gone.
+	links map[string]time.Time
 	// stepsToCheck and heldSteps have final steps by the ids of their batches.
 	stepsToCheck map[string]bool
 	heldSteps    map[string]HeldStep
@@ -109,7 +111,7 @@ type request struct {
 func New(options Options) *Tracker {
 	return &Tracker{
 		options: options, requests: make(chan *request), removals: make(chan *request), changes: map[string]change{},
-		intents: map[string]*Intent{}, held: map[int64]time.Time{},
+		intents: map[string]*Intent{}, held: map[int64]time.Time{}, links: map[string]time.Time{},
 		changed: make(chan struct{}, 1), checkDue: make(chan struct{}, 1), stopped: make(chan struct{}),
 		stepsDue: make(chan struct{}, 1), stepsToCheck: map[string]bool{}, heldSteps: map[string]HeldStep{},
 	}
@@ -198,11 +200,14 @@ func (t *Tracker) step(ctx context.Context, requests []*request) (err error) {
 	if epoch == 0 {
 		return errNotLoaded
 	}
-	if t.intentsEpoch != epoch {
+	if t.loadedEpoch.Load() != uint64(epoch) {
 		if err := t.loadIntents(ctx); err != nil {
 			return err
 		}
-		t.intentsEpoch = epoch
+		if err := t.loadLinks(ctx); err != nil {
+			return err
+		}
+		t.loadedEpoch.Store(uint64(epoch))
 	}
 	empty, err := t.resolveIntents(ctx, epoch)
 	if err != nil {
@@ -221,6 +226,12 @@ func (t *Tracker) step(ctx context.Context, requests []*request) (err error) {
 			r.batch = r.do(x)
 		}
 	})
+}
+
+// loaded reports whether the intents and links in memory are those of the newest load.
+func (t *Tracker) loaded() bool {
+	epoch := t.options.Epoch()
+	return epoch != 0 && t.loadedEpoch.Load() == uint64(epoch)
 }
 
 // write applies the changes so far. It calls do in the last transaction.

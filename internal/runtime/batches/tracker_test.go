@@ -403,11 +403,13 @@ func TestBatches(t *testing.T) {
 			f.forget()
 			s := submission("ann", "may", false, "same", "edited", "failed", "other", "new")
 			s.Resume, s.Jobs[1].Digest = true, 8
-			if diff := cmp.Diff(map[string]int64{"same": 1}, f.announce(s).Succeeded); diff != "" {
+			same := Member{ID: "same", Sequence: 1, State: confirmed, Digest: 7}
+			other := Member{ID: "other", Sequence: 4, State: confirmed, Digest: 7}
+			if diff := cmp.Diff(map[string]Member{"same": same}, f.announce(s).Known); diff != "" {
 				f.t.Errorf("(-want +got):\n%s", diff)
 			}
 			s.AnyBatch = true
-			if diff := cmp.Diff(map[string]int64{"same": 1, "other": 4}, f.announce(s).Succeeded); diff != "" {
+			if diff := cmp.Diff(map[string]Member{"same": same, "other": other}, f.announce(s).Known); diff != "" {
 				f.t.Errorf("in any batch (-want +got):\n%s", diff)
 			}
 			recent := f.Resumable(f.get(may))

@@ -169,10 +169,6 @@ func (x *transaction) commit(epoch queue.Epoch) error {
 			})
 		}
 		x.written[batchKey(number)] = encode(b)
-		x.noteStep(b)
-	}
-	if x.err != nil {
-		return x.err
 	}
 	for key, members := range x.chunks {
 		x.written[key] = encodeChunk(members)
@@ -207,11 +203,12 @@ func (x *transaction) committed() {
 	for number, b := range x.batches {
 		x.rank(number, b)
 	}
-	for _, in := range x.ended {
-		x.forget(in)
-	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	for _, in := range x.ended {
+		x.forgetLocked(in)
+	}
+	x.noteLinks()
 	for number, b := range x.batches {
 		delete(x.held, number)
 		if b != nil && !b.heldUntil().IsZero() {
