@@ -288,7 +288,7 @@ const (
 	// and its result need. The message says what fills it.
 	ReasonVolumeNearlyFull = "VolumeNearlyFull"
 	// ReasonResultsEvicted: spec.results.maxBytes has removed results within their
-	// retention. Raise it, or lower spec.results.retentionSeconds.
+	// retention, or may soon remove those that a final step needs. Raise it.
 	ReasonResultsEvicted = "ResultsEvicted"
 	// ReasonLogsDropped: within the last minute, a log or input exceeded the flow's
 	// allowance or the producer's memory. Jobs are not affected. Log less.
@@ -444,7 +444,7 @@ const (
 	// or the next one cannot be stored.
 	ReasonScheduleHeldUp = "ScheduleHeldUp"
 	// ReasonJobHeldBack: a job may have crashed its worker, and waits until a worker can
-	// be spared. Or a final step waits for a dead letter, or for a batch that is open or gone.
+	// be spared. Or a member that has not succeeded holds the final step of a batch.
 	ReasonJobHeldBack = "JobHeldBack"
 	// ReasonJobTimesOut: a job has passed its handler's timeout twice in a row.
 	ReasonJobTimesOut = "JobTimesOut"

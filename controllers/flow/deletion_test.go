@@ -225,6 +225,24 @@ func TestADeletionNamesWhatKeepsWorkersAway(t *testing.T) {
 	}
 }
 
+func TestADeletionNamesAHeldStep(t *testing.T) {
+	reasons := waits.Counts{waits.Batch: 2}
+	o := deleted(nil).reporting(&protocolv1.FlowStats{
+		State: "Draining", BacklogJobs: 2, Jobs: &protocolv1.JobCounts{Scheduled: 2, Waits: reasons[:]},
+		HeldSteps: 2, HeldStep: &protocolv1.HeldStep{Batch: "ann|may", LostMember: "b", LostState: "cancelled"},
+	})
+	got := o.whatIsHeld().Message()
+	for _, want := range []string{
+		`the final step "|then|ann|may" is held, because job "b" was cancelled, and 1 other final step is held`,
+		"`workpulling jobs cancel orders '|then|ann|may' -n shop`",
+		"`workpulling jobs list orders --state held -n shop`",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("whatIsHeld() = %q, which lacks %q", got, want)
+		}
+	}
+}
+
 func TestDeadLettersCanBeRedrivenWhileThereIsAPool(t *testing.T) {
 	o := deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", DeadLetters: 4})
 	o.pools = make([]v1alpha1.WorkerPool, 1)

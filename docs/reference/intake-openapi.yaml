@@ -140,13 +140,15 @@ paths:
           in: header
           description: >-
             Makes a single job the final step of the caller's batch with this percent-encoded name, and closes or creates that batch. The job's id
-            becomes `|then|` and the batch's id. It starts when no member is unfinished or a dead letter. It takes Workpulling-Cancellations, but no
-            delay, start time or expiry. It needs the capability `fan-out`.
+            becomes `|then|` and the batch's id. It starts when every member has succeeded. A batch with a step refuses new members with
+            409 `batch-sealed`. It takes Workpulling-Cancellations, but no delay, start time or expiry. It needs the capability `fan-out`.
           schema: {type: string, minLength: 1}
         - name: Workpulling-Fan-Out
           in: header
-          description: Send it with the members of a batch that gets a final step, so that a producer without the capability `fan-out` stores none of them.
-          schema: {enum: ['true']}
+          description: >-
+            With Workpulling-Batch, a job that the batch already has counts as a repeat for as long as the batch is kept, whatever became of it.
+            `true` also says that a final step follows, so that the results are kept for it from now on.
+          schema: {enum: ['true', without-step, 'false']}
         - name: Idempotency-Key
           in: header
           description: The id of a plain body among those of its submitter.
@@ -324,9 +326,9 @@ paths:
     parameters: [{$ref: '#/components/parameters/Flow'}]
     post:
       operationId: retryJobs
-      summary: End the back-off of jobs that have failed
+      summary: End the back-off of jobs that have failed, or release held final steps
       description: >-
-        Needs the verb `run`. It leaves out a job that has not failed, is at a worker, or waits for a delay that its handler asked for.
+        Needs the verb `run`. It leaves out any other job that has not failed, is at a worker, or waits for a delay that its handler asked for.
         Keys, limits and a pause still apply. Producers before 0.7.0 answer 405.
       parameters:
         - name: sequence
@@ -998,10 +1000,11 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [items]
+                required: [items, total]
                 additionalProperties: false
                 properties:
                   items: {type: array, items: {$ref: '#/components/schemas/BatchResult'}}
+                  total: {type: integer, minimum: 0, description: 'The size of the batch, to check that the pages had every job.'}
                   next: {$ref: '#/components/schemas/Next'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1258,8 +1261,9 @@ components:
       description: >-
         `retrying` selects the unfinished jobs that have failed. A restarted producer forgets the failures that used no attempt.
         Producers before 0.7.0 refuse it in a cancellation.
+        `held` selects the final steps that wait for a person. It applies to the flow's jobs, not to a batch's.
         `succeeded` means `confirmed`; older producers refuse it.
-      schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {enum: [retrying, succeeded]}]}
+      schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {enum: [retrying, held, succeeded]}]}
     KeyFilter:
       name: key
       in: query
@@ -1393,7 +1397,7 @@ components:
         phase: {$ref: '#/components/schemas/Phase'}
         blockedBy: {type: string, description: 'What a blocked job waits for, as text for people. A scheduled job has it too if it waits for something other than a start time, a back-off or a delay.'}
         type: {type: string, description: 'The CloudEvents type, unless it is dev.workpulling.job.'}
-        batch: {type: string, description: 'With include=batch, the id of its batch, for the owner of that batch and for the verb browse.'}
+        batch: {type: string, description: 'With include=batch, the id of the batch whose member or final step it is, for the owner of that batch and for the verb browse.'}
         delayReason: {type: string, description: 'In a list, why the handler delayed a job that now waits.'}
         attempts: {type: integer, minimum: 0}
         reason: {type: string, description: 'Why it is a dead letter.'}
@@ -1475,6 +1479,18 @@ components:
             checked: {type: integer, minimum: 1, description: 'How many confirmed jobs were examined. In a very large batch, those are not all.'}
             dropped: {type: integer, minimum: 0, description: 'Results that were too large, found no room, or were not returned by the worker.'}
             removed: {type: integer, minimum: 0, description: 'Results that were evicted, are past their retention, were erased, or were never kept.'}
+        finalStep:
+          type: object
+          description: The job that runs after the batch, if it has one. The state, total and counts of the batch leave it out.
+          required: [id, state]
+          additionalProperties: false
+          properties:
+            id: {type: string}
+            state:
+              description: '`waiting` until the step is released, or `held` if that needs a person. Afterwards it is the state of the job.'
+              anyOf: [{$ref: '#/components/schemas/State'}, {enum: [waiting, held, unknown]}]
+            heldBy: {type: string, description: 'The first member that has not succeeded. Only for its owner and for the verb browse.'}
+            heldByState: {enum: [dead-lettered, dropped, cancelled, unknown]}
     BatchResult:
       type: object
       required: [position, id, state]

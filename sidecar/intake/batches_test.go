@@ -51,7 +51,7 @@ func operateBatches(t *testing.T, wrap func(http.Handler) http.Handler) {
 
 		{"alice", "GET batches/may", 200, `"id":"alice|may","name":"may","state":"open","total":6,"counts":{"stored":2,"confirmed":3,"deadLettered":1,`},
 		{"alice", "GET batches/may/results?limit=2", 200,
-			`"result":"text"},{"position":2,"id":"|alice|binary","state":"confirmed","contentType":"text/html","resultBase64":"/g=="}],"next":2}`},
+			`"result":"text"},{"position":2,"id":"|alice|binary","state":"confirmed","contentType":"text/html","resultBase64":"/g=="}],"next":2,"total":6}`},
 		{"alice", "GET batches/may/results?after=2&limit=2", 200, `"reason":"broken"},{"position":4,"id":"|alice|large","state":"confirmed","error":"the job succeeded, but`},
 		{"alice", "GET batches/may/results?after=4&limit=2", 200, "!next"},
 		{"admin", "GET batches/may/jobs?state=scheduled&key=k", 200, `"id":"|alice|waits"`},

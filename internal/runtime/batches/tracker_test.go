@@ -325,7 +325,10 @@ func TestBatches(t *testing.T) {
 			f.move(confirmed, "a", "b", "c")
 			f.expect(may, StateOpen, 1, "a confirmed", "b confirmed", "c confirmed")
 			members, err := f.Members(f.t.Context(), f.get(may), 1, 2)
-			want := []Member{{ID: "b", Sequence: 6, State: confirmed, Digest: 7}, {ID: "c", Sequence: 5, State: confirmed, Digest: 7, Foreign: true}}
+			want := []Member{
+				{ID: "b", Sequence: 6, State: confirmed, Digest: 7, Corrected: true},
+				{ID: "c", Sequence: 5, State: confirmed, Digest: 7, Corrected: true, Foreign: true},
+			}
 			if diff := cmp.Diff(want, members); err != nil || diff != "" {
 				f.t.Errorf("error %v (-want +got):\n%s", err, diff)
 			}

@@ -43,8 +43,8 @@ func TroubledReports() (reports []TroubledReport) {
 		{"KeysFailing/k3", &stats{Jobs: &counts{FailingKeys: 1}, TroubledKeys: &keys{Failing: "/k3"}}},
 		{"KeysFull/k4", &stats{Jobs: &counts{FullKeys: 1}, TroubledKeys: &keys{Full: "/k4"}}},
 		{"LastAttemptKept/j2/w5", &stats{LastAttemptJob: "/j2", LastAttemptWorker: "/w5"}},
-		{"JobHeldBack/j3", &stats{WaitingSuspect: "/j3"}},
 		{"JobHeldBack|then|ann|may", &stats{HeldStep: &protocolv1.HeldStep{Batch: "ann|may", DeadLetter: "/j9"}}},
+		{"JobHeldBack/j3", &stats{WaitingSuspect: "/j3"}},
 		{"JobFailing/j4", &stats{FailingJob: "/j4", FailingJobType: "send", FailingJobReason: "500"}},
 		{"ScheduleInvalid", &stats{ScheduleProblems: []*protocolv1.ScheduleProblem{{Name: "a", Invalid: "no date"}}}},
 		{"ScheduleHeldUp/j5", &stats{ScheduleProblems: []*protocolv1.ScheduleProblem{{Name: "b", HeldUpBy: "/j5"}}}},
@@ -52,6 +52,7 @@ func TroubledReports() (reports []TroubledReport) {
 		{"CallbackFailed", &stats{CallbackMessage: "status 502"}},
 		{"JobsDeadLettered", &stats{DeadLetters: 1}},
 		{"ResultsEvicted", &stats{EvictedResults: 1}},
+		{"ResultsEvicted", &stats{ResultsAtRisk: "ann|may"}},
 		{"LogsDropped", &stats{HistoryLoss: int64(history.OverAllowance)}},
 	}
 	for i, first := range all {
