@@ -6,6 +6,7 @@ import (
 
 	clocktesting "k8s.io/utils/clock/testing"
 
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -54,6 +55,8 @@ func TestEvictionsAreReportedForAWhile(t *testing.T) {
 			k := resultKeeper{maintenance: maintenance{queue: &flowQueue{Adapter: store.From(q)}, clock: clock}, bounds: c.bounds}
 			k.queue.tasks = newTaskRecorder(k.maintenance)
 			k.queue.epoch.Store(uint64(epoch))
+			k.queue.batches = batches.New(batches.Options{Queue: k.queue, Epoch: k.queue.currentEpoch, SweepEvery: day, Clock: clock})
+			go k.queue.batches.Run(t.Context())
 			_, err = k.trimOnce(t.Context())
 			must(err)
 			first := k.recentlyEvicted()

@@ -34,15 +34,3 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonJobHeldBack, fmt.Sprintf("the final step %q %s", step, cause), remedy).about(Subject{Job: step})
 }
-
-// resultsAtRisk says that the results which a final step needs may soon be removed to make room.
-func (f Flow) resultsAtRisk(s *protocolv1.FlowStats) Problem {
-	batch := s.GetResultsAtRisk()
-	if batch == "" {
-		return Problem{}
-	}
-	cause := fmt.Sprintf("the results take more than 80%% of spec.results.maxBytes; at that limit the oldest go, "+
-		"and the final step of batch %q fails if it loses one", batch)
-	return Warning(v1alpha1.ReasonResultsEvicted, cause, "raise that limit, or let the step end; see what it waits for with "+
-		f.Command("workpulling batches status "+f.Name+" "+argument(batch, "BATCH")))
-}

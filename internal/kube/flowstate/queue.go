@@ -70,17 +70,27 @@ func heldSnapshot(s *protocolv1.FlowStats) Problem {
 	return OldSnapshot(s.GetOldSnapshot())
 }
 
-// evictedResults says that results were removed before the end of their retention.
+// evictedResults says that results were removed before the end of their retention, or that those which
+// a final step needs may soon be.
 func (f Flow) evictedResults(s *protocolv1.FlowStats) Problem {
-	if s.GetEvictedResults() == 0 {
+	evicted, batch := s.GetEvictedResults(), s.GetResultsAtRisk()
+	if evicted == 0 && batch == "" {
 		return Problem{}
 	}
+	cause := "the results are near spec.results.maxBytes, where the oldest are removed"
+	if evicted > 0 {
+		cause = Count(evicted, "result was", "results were") + " removed within the retention, because the results exceed spec.results.maxBytes"
+	}
 	remedy := "raise that limit, or lower spec.results.retentionSeconds if results are read sooner"
+	if batch != "" {
+		cause += fmt.Sprintf(", and the final step of batch %q fails if it loses one", batch)
+		remedy = "raise that limit, or let that step end; see what it waits for with " +
+			f.Command("workpulling batches status "+f.Name+" "+argument(batch, "BATCH"))
+	}
 	if f.Queue == v1alpha1.QueueMemory {
 		remedy += "; a Memory queue also limits them to an eighth of the producer's memory"
 	}
-	return Warning(v1alpha1.ReasonResultsEvicted,
-		Count(s.GetEvictedResults(), "result was", "results were")+" removed within the retention, because the results exceed spec.results.maxBytes", remedy)
+	return Warning(v1alpha1.ReasonResultsEvicted, cause, remedy)
 }
 
 // droppedLogs says that attempts are stored without what spec.history asks for.

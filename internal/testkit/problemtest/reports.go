@@ -52,7 +52,6 @@ func TroubledReports() (reports []TroubledReport) {
 		{"CallbackFailed", &stats{CallbackMessage: "status 502"}},
 		{"JobsDeadLettered", &stats{DeadLetters: 1}},
 		{"ResultsEvicted", &stats{EvictedResults: 1}},
-		{"ResultsEvicted", &stats{ResultsAtRisk: "ann|may"}},
 		{"LogsDropped", &stats{HistoryLoss: int64(history.OverAllowance)}},
 	}
 	for i, first := range all {
