@@ -1,12 +1,25 @@
 """The names and refusals of a fan-out, in a capture. test_run.py has fan-outs against a real run."""
 
+import asyncio
 import hashlib
 import json
 
 import pytest
 from test_client import intake
 
-from workpulling import App, BatchCounts, InvalidRequest, Job, NotFinished, _job, current_job
+from workpulling import (
+    App,
+    BatchCounts,
+    InvalidRequest,
+    Job,
+    JobCancelled,
+    JobFailed,
+    NotFinished,
+    ResultUnavailable,
+    Unavailable,
+    _job,
+    current_job,
+)
 from workpulling.testing import capture, run_job
 
 app = App("shop")
@@ -133,3 +146,48 @@ def test_members_wait_for_a_full_backlog():
     with intake(*((200, {}, json.dumps(answer)) for answer in answers)) as server:
         assert App("f", url=server.url).task(lambda a: a, name="t").batch([1, 2]).id == "ana|b"
     assert json.loads(server.bodies[1]) == json.loads(server.bodies[0])[1:]
+
+
+def square_at(server, **options):
+    return App("shop", url=server.url, **options).task(square.__wrapped__)
+
+
+def ok(value):
+    return 200, {}, json.dumps(value)
+
+
+def member(state="confirmed", **fields):
+    return {"id": "m", "state": state, "contentType": "application/json", **fields}
+
+
+@pytest.fixture(params=["plain", "async"])
+def read(request):
+    async def collect(task):
+        return [outcome async for outcome in task.aresults("b")]
+
+    return lambda task: list(task.results("b")) if request.param == "plain" else asyncio.run(collect(task))
+
+
+@pytest.mark.parametrize("size", [{"total": 6}, {}])
+def test_a_member_that_has_not_succeeded_yields_its_error(read, size):
+    others = [member(state) for state in ("dead-lettered", "dropped", "cancelled", "stored", "unknown")]
+    first = {"items": [member(result="4")], "next": 1, "total": 2}  # the batch grows meanwhile
+    with intake(ok(first), (503, {}, ""), ok({"items": others} | size)) as server:
+        outcomes = read(square_at(server))
+    assert outcomes[0] == 4
+    assert list(map(type, outcomes[1:])) == [JobFailed, JobFailed, JobCancelled, NotFinished, ResultUnavailable]
+
+
+@pytest.mark.parametrize(
+    ("answer", "kind", "message"),
+    [
+        (ok({"items": [member(error="expired")], "total": 2}), ResultUnavailable, "m has no result: expired.*spec.res"),
+        (ok({"items": [member(result="[]")], "total": 2}), ResultUnavailable, "returns another type"),
+        (ok({"items": [], "total": 2}), ResultUnavailable, "has 2 members, but the flow listed 1"),
+        ((503, {}, ""), Unavailable, "503"),
+    ],
+)
+def test_results_raise_unless_they_are_complete(read, answer, kind, message):
+    first = ok({"items": [member(result="4")], "next": 1, "total": 2})
+    with intake(first, answer) as server, pytest.raises(kind, match=message):
+        read(square_at(server, retry_for=0))

@@ -55,6 +55,16 @@ def train() -> dict[str, float]:
 
 
 @app.task
+def score(text: str) -> float:
+    return float(text)
+
+
+@app.task
+def finish() -> None:
+    pass
+
+
+@app.task
 def read(page: str) -> str:
     if not page:
         raise Reject("blank")
@@ -194,6 +204,15 @@ def test_a_cancelled_member_is_an_error_for_the_final_step(also_captured):
     [member] = app.client.jobs(key="cancelled")
     assert app.client.job(member.id).cancel()
     assert final_step.result(TIMEOUT) == ["title", "JobCancelled"]
+
+
+def test_results_raise_for_a_success_without_its_result(also_captured):
+    batch = score.batch(["0.5", "nan"], then=finish.prepare())
+    finish.job(final_step_of(batch)).wait(TIMEOUT)
+    results = score.results(batch.id)
+    assert next(results) == 0.5
+    with pytest.raises(ResultUnavailable, match=r"has no result: .*JSON cannot hold"):
+        next(results)
 
 
 def test_a_fan_out_from_async_code_keeps_the_types(also_captured):

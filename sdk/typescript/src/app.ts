@@ -8,6 +8,7 @@ import {
   PreparedJob,
   submitBatch,
 } from "./batch.js";
+import { batchItems, memberOutcome } from "./batch-results.js";
 import {
   Client,
   CLIENT_OPTIONS,
@@ -62,9 +63,12 @@ export interface Task<Input = unknown, Returned = unknown, Result = Received<Awa
   /** Returns a job for the option then of batch. It submits nothing. */
   prepare(input: Input, options?: FinalStepOptions): PreparedJob;
   /**
-   * Yields the result or WorkpullingError of each member of a batch, in the order of submission. It does not wait.
+   * Yields the result of each member of a batch, in the order of submission. It does not wait.
    *
    * In a final step, the default is the batch that it follows.
+   *
+   * A member that has not succeeded yields a WorkpullingError, such as JobFailed, JobCancelled or NotFinished.
+   * If one has succeeded and its result is missing, the iteration throws ResultUnavailable.
    */
   results(batchId?: string, options?: CallOptions): AsyncGenerator<Result | WorkpullingError, void>;
   /** Returns the task with other defaults for submit, map, batch and prepare. */
@@ -221,7 +225,7 @@ export class App implements Worker {
   }
 
   async *#results<Result>(batchId: string, signal?: AbortSignal): AsyncGenerator<Result, void> {
-    for await (const [, outcome] of this.client.batchResults(batchId, { signal })) yield outcome as Result;
+    for await (const item of batchItems(this.#flow, batchId, signal)) yield memberOutcome(item) as Result;
   }
 
   #route({ type }: Job): Route {

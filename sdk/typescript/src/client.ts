@@ -1,6 +1,7 @@
 // The client, and the handle of a submitted job.
 
 import { BatchHandle } from "./batch.js";
+import { batchItems } from "./batch-results.js";
 import { coalesce } from "./coalesce.js";
 import { type Content, encode } from "./codec.js";
 import type { Location, Response } from "./connection.js";
@@ -37,7 +38,7 @@ import { newId } from "./ids.js";
 import { DEFAULT_TYPE } from "./job.js";
 import { addTrace } from "./libraries.js";
 import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
-import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, type Page, PAGE_JOBS, Results } from "./map.js";
+import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import { checkTransaction, insertRow, isOutboxJob, jobIdOf, rowOf, type Transaction } from "./outbox.js";
 import { describeEndedJob, type JobStatus, repeatsFailedJob, statusOf } from "./status.js";
@@ -376,12 +377,8 @@ export class Client<Payload = unknown, Result = unknown> {
     name: string,
     options: CallOptions = {},
   ): AsyncGenerator<[id: string, outcome: Result | WorkpullingError], void> {
-    const signal = signalOf("batchResults", options);
-    for (let after: number | undefined = 0; after !== undefined;) {
-      const path: string = `${batchPath(name)}/results?after=${after}&limit=${PAGE_JOBS}`;
-      const page = jsonOf(await this.#flow.send({ method: "GET", path }, { signal })) as Page;
-      for (const item of page.items) yield [item.id, outcomeOf(item) as Result | WorkpullingError];
-      after = page.next;
+    for await (const item of batchItems(this.#flow, name, signalOf("batchResults", options))) {
+      yield [item.id, outcomeOf(item) as Result | WorkpullingError];
     }
   }
 }

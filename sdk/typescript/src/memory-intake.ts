@@ -205,7 +205,9 @@ export class MemoryIntake {
     const after = Number(query.get("after"));
     const end = after + Number(query.get("limit") ?? Infinity);
     const jobs = this.#jobsOf(ids.slice(after, end));
-    if (action === "results") return json({ items: jobs.map(itemOf), next: end < ids.length ? end : undefined });
+    if (action === "results") {
+      return json({ items: jobs.map(itemOf), next: end < ids.length ? end : undefined, total: ids.length });
+    }
     if (action === "cancel") [...this.#jobsOf([FINAL_STEP_PREFIX + name]), ...jobs].forEach(cancel);
     if (action === "close") batch.closed = true;
     const count = (state: JobStatus["state"]): number => jobs.filter((job) => job.status.state === state).length;

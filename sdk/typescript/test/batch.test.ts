@@ -6,8 +6,8 @@ import { type Answer, intake } from "./support.js";
 
 console.error = () => undefined;
 
-function album(url?: string) {
-  const app = new App("f", { url });
+function album(url?: string, retryFor?: number) {
+  const app = new App("f", { url, retryFor });
   const square = app.task("square", (n: number) => {
     if (n < 0 && currentJob()?.attempt === 1) throw new Reject("negative");
     return n * n;
@@ -140,6 +140,47 @@ test("two calls of one attempt need another name or final step", async () => {
   const { error, submitted } = await runJob(parent, undefined);
   assert.match(String(error), /already made this batch of task square; give each call another name/);
   assert.equal(submitted.length, 6);
+});
+
+const ok = (value: object): Answer => [200, {}, JSON.stringify(value)];
+const member = (fields: object) => ({ id: "m", state: "confirmed", contentType: "application/json", ...fields });
+const firstPage = ok({ items: [member({ result: "4" })], next: 1, total: 2 });
+
+async function read(task: Task<number, number>, batch = "b") {
+  const outcomes = [];
+  for await (const outcome of task.results(batch)) outcomes.push(outcome instanceof Error ? outcome.name : outcome);
+  return outcomes;
+}
+
+test("a member that has not succeeded yields its error", async (t) => {
+  const items = ["dead-lettered", "dropped", "cancelled", "stored", "unknown"].map((state) => member({ state }));
+  for (const total of [6, undefined]) {
+    const { url } = await intake(t, [firstPage, [503], ok({ items, total })]); // the batch grows meanwhile
+    const want = [4, "JobFailed", "JobFailed", "JobCancelled", "NotFinished", "ResultUnavailable"];
+    assert.deepEqual(await read(album(url).square), want);
+  }
+});
+
+test("results throw unless they are complete", async (t) => {
+  const cases: [Answer, RegExp][] = [
+    [ok({ items: [member({ error: "expired" })], total: 2 }), /^ResultUnavailable: .*no result: expired.*spec.results/],
+    [ok({ items: [member({ result: "9007199254740993" })], total: 2 }), /^ResultUnavailable: .*cannot be read/],
+    [ok({ items: [], total: 2 }), /^ResultUnavailable: batch b has 2 members, but the flow listed 1/],
+    [[503], /^Unavailable/],
+  ];
+  for (const [answer, error] of cases) {
+    const { url } = await intake(t, [firstPage, answer]);
+    await assert.rejects(read(album(url, 0).square), error);
+  }
+});
+
+test("captured results throw for a success without its result", async () => {
+  const app = new App("f");
+  const inverse = app.task("inverse", (n: number) => 1 / n);
+  using jobs = capture(app);
+  const { id } = await inverse.batch([2, 0]);
+  await jobs.run();
+  await assert.rejects(read(inverse, id), /^ResultUnavailable: the member .* has no result/);
 });
 
 type Child = Task<number, number>;

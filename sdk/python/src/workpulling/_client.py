@@ -4,9 +4,9 @@ import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Self, Unpack, cast
 
+from ._batch_results import BatchReader
 from ._codec import Result
 from ._connection import AsyncConnection, Connection, Location, checked_name
-from ._errors import WorkpullingError
 from ._fan_out import BatchCounts, count_members
 from ._limits import Duration
 from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
@@ -35,6 +35,10 @@ def given_options(*, transaction: object, **options: object) -> dict[str, Any]:
     if transaction is not NO_TRANSACTION:
         options["transaction"] = transaction
     return {name: value for name, value in options.items() if value is not None}
+
+
+def _id_and_outcome(item: dict[str, Any]) -> tuple[str, Any]:
+    return item["id"], decode_outcome(outcome_of(item), item["id"])
 
 
 class Client:
@@ -138,14 +142,12 @@ class Client:
 
         An unfinished job yields NotFinished.
         """
-        return ((id, decode_outcome(outcome, id)) for id, outcome in self._batch_outcomes(name))
+        return (_id_and_outcome(item) for item in self._batch_items(name))
 
-    def _batch_outcomes(self, name: str) -> Iterator[tuple[str, Result | WorkpullingError]]:
-        after: int | None = 0
-        while after is not None:
-            items, after = self._connection.run(self._flow.batch_page(name, after))
-            for item in items:
-                yield item["id"], outcome_of(item)
+    def _batch_items(self, name: str) -> Iterator[dict[str, Any]]:
+        reader = BatchReader(self._flow, name)
+        while reader.has_more:
+            yield from self._connection.run(reader.next_page())
 
     def counts(self) -> JobCounts:
         """Counts the flow's unfinished jobs and dead letters. The account needs the verb browse."""
@@ -288,15 +290,14 @@ class AsyncClient:
         await self._connection.run(self._flow.close_batch(name))
 
     async def batch_results(self, name: str) -> AsyncIterator[tuple[str, Any]]:
-        async for id, outcome in self._batch_outcomes(name):
-            yield id, decode_outcome(outcome, id)
+        async for item in self._batch_items(name):
+            yield _id_and_outcome(item)
 
-    async def _batch_outcomes(self, name: str) -> AsyncIterator[tuple[str, Result | WorkpullingError]]:
-        after: int | None = 0
-        while after is not None:
-            items, after = await self._connection.run(self._flow.batch_page(name, after))
-            for item in items:
-                yield item["id"], outcome_of(item)
+    async def _batch_items(self, name: str) -> AsyncIterator[dict[str, Any]]:
+        reader = BatchReader(self._flow, name)
+        while reader.has_more:
+            for item in await self._connection.run(reader.next_page()):
+                yield item
 
     async def counts(self) -> JobCounts:
         return await self._connection.run(count_jobs(self._flow))

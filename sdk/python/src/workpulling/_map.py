@@ -206,10 +206,10 @@ class BatchRun(BulkSubmission):
     def _read_page(self, after: int, limit: int) -> Steps[int | None]:
         """Records the outcomes of a page, and returns its last position if more follow."""
         try:
-            items, following = yield from self._flow.batch_page(self.batch, after, limit)
+            page = yield from self._flow.batch_page(self.batch, after, limit)
         except NotFound:
             return None
-        for item in items:
+        for item in page.items:
             if item["state"] not in ("stored", "unknown") and (entry := self._running.pop(item["id"], None)):
                 entry.outcome = outcome_of(item)
-        return following
+        return page.next

@@ -9,7 +9,7 @@ import re
 import threading
 import time
 from collections.abc import Mapping
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal, NamedTuple, TypedDict
 from urllib.parse import quote
 
 from . import _codec
@@ -157,6 +157,16 @@ class JobStatus:
         )
 
 
+class ResultPage(NamedTuple):
+    """Entries of a batch's results."""
+
+    items: list[dict[str, Any]]
+    next: int | None
+    """The last position, if more follow."""
+    total: int | None
+    """The batch's size, which a producer of release 0.7 leaves out."""
+
+
 def outcome_of(item: dict[str, Any]) -> _codec.Result | WorkpullingError:
     """Returns the result or the error of an entry of a batch's results."""
     id = item["id"]
@@ -279,10 +289,9 @@ class Flow:
             advice = f"{error}; if the batch is empty, upgrade the flow {self.name}, whose producer cannot close it"
             raise NotFound(advice, problem=error.problem) from None
 
-    def batch_page(self, name: str, after: int, limit: int = PAGE_JOBS) -> Steps[tuple[list[Any], int | None]]:
-        """Returns entries of a batch's results, and the last position if more follow."""
+    def batch_page(self, name: str, after: int, limit: int = PAGE_JOBS) -> Steps[ResultPage]:
         page = (yield from self.send(Request("GET", f"{_batch_path(name)}/results?after={after}&limit={limit}"))).json()
-        return page["items"], page.get("next")
+        return ResultPage(page["items"], page.get("next"), page.get("total"))
 
     def _poll(self, id: str, route: str, wait: _Wait, limit: float = _POLL_SECONDS) -> Steps[Response]:
         """Waits for a job's end until the deadline, but for one long poll at most."""

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterat
 from typing import Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 from urllib.parse import unquote
 
+from ._batch_results import member_outcome
 from ._client import (
     NO_TRANSACTION,
     AsyncBatchHandle,
@@ -240,17 +241,20 @@ class Task(Generic[P, R, Returned]):
         return PreparedJob(self._app.client._flow.name, self.name, body, options)
 
     def results(self, batch: str | None = None) -> Iterator[R | WorkpullingError]:
-        """Yields the result or WorkpullingError of each member of a batch of this task, in the order of submission.
+        """Yields the result of each member of a batch of this task, in the order of submission. It does not wait.
 
-        In a final step, batch defaults to the one that it follows. An unfinished member yields NotFinished.
+        In a final step, batch defaults to the one that it follows.
+
+        A member that has not succeeded yields a WorkpullingError, such as JobFailed, JobCancelled or NotFinished.
+        If one has succeeded and its result is missing, the iteration raises ResultUnavailable.
         """
-        outcomes = self._app.client._batch_outcomes(_followed_batch() if batch is None else batch)
-        return (self._codec.load_outcome(outcome, id) for id, outcome in outcomes)
+        items = self._app.client._batch_items(_followed_batch() if batch is None else batch)
+        return (member_outcome(self._codec, item) for item in items)
 
     def aresults(self, batch: str | None = None) -> AsyncIterator[R | WorkpullingError]:
         """Is results for `async for`."""
-        outcomes = self._app.async_client._batch_outcomes(_followed_batch() if batch is None else batch)
-        return (self._codec.load_outcome(outcome, id) async for id, outcome in outcomes)
+        items = self._app.async_client._batch_items(_followed_batch() if batch is None else batch)
+        return (member_outcome(self._codec, item) async for item in items)
 
     def _batch_run(
         self, client: Client | AsyncClient, iterables: tuple[Iterable[object], ...], resume: bool, window: int

@@ -211,7 +211,7 @@ def _results(jobs: list[StoredJob], after: int, limit: int) -> httpx.Response:
         if job.answer:
             body = base64.b64encode(job.answer.body).decode()
             items[-1] |= {"resultBase64": body, "contentType": job.answer.content_type}
-    return _ok({"items": items, "next": after + limit if after + limit < len(jobs) else None})
+    return _ok({"items": items, "next": after + limit if after + limit < len(jobs) else None, "total": len(jobs)})
 
 
 def _ok(value: object) -> httpx.Response:
