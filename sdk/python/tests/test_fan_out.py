@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import json
+import time
 
 import pytest
 from test_client import intake
@@ -10,11 +11,13 @@ from test_client import intake
 from workpulling import (
     App,
     BatchCounts,
+    Delay,
     InvalidRequest,
     Job,
     JobCancelled,
     JobFailed,
     NotFinished,
+    Reject,
     ResultUnavailable,
     Unavailable,
     _job,
@@ -77,6 +80,41 @@ def test_a_name_is_used_once_in_an_attempt():
     assert "give each call another name" in str(outcome.error)
 
 
+@app.task
+def paginate(step: bool, named: bool) -> None:
+    job = current_job()
+    page = job.checkpoint or 0
+    square.batch([page + 2], then=total.prepare() if step else None, name=f"page-{page}" if named else None)
+    job.save_checkpoint(page + 1)
+    if page == 0:
+        raise Delay(1)
+
+
+@pytest.mark.parametrize(
+    ("step", "named", "state", "results"),
+    [(False, False, "confirmed", [4, 9]), (True, True, "confirmed", [4, 4, 9, 9]), (True, False, "rejected", [4, 4])],
+)
+def test_a_further_page_is_stored_or_rejects_its_job(step, named, state, results):
+    with capture(app) as jobs:
+        paginate.submit(step, named)
+        assert jobs.submitted[0].run().state == "delayed"
+        outcome = jobs.submitted[0].run()
+        assert (outcome.state, "its own name" in str(outcome.error)) == (state, state == "rejected")
+        assert [outcome.result for outcome in jobs.run()] == results
+
+
+def test_a_cancelled_member_holds_the_final_step_until_its_own_run():
+    with capture(app, raise_errors=False) as jobs:
+        batch = square.batch([1, 2], then=total.prepare())
+        assert square.job(jobs.submitted[0].id).cancel()
+        assert [outcome.result for outcome in jobs.run()] == [4]
+        with pytest.raises(NotFinished, match=r"held by the member .* cancelled"):
+            total.job(jobs.submitted[2].id).wait()
+        assert square.batch([1, 2], then=total.prepare(), resume=batch.id) == batch
+        assert len(jobs.submitted) == 3
+        assert "JobCancelled" in str(jobs.submitted[2].run().error)
+
+
 @pytest.fixture
 def in_job():
     headers = {"ce-workpullingmessageid": "ana%7C1", "ce-workpullingsequence": "7", "x-workpulling-flow": "shop"}
@@ -100,7 +138,7 @@ def test_a_failed_member_holds_the_final_step():
         failing, _, final_step = jobs.submitted
         assert [outcome.state for outcome in jobs.run()] == ["failed", "confirmed"]
         assert batch.counts() == BatchCounts(total=2, unfinished=0, succeeded=1, failed=1, cancelled=0)
-        with pytest.raises(NotFinished, match="waits for the failed job"):
+        with pytest.raises(NotFinished, match=r"held by the member .* dead-lettered"):
             total.job(final_step.id).wait()
         failing.run()
         assert [outcome.result for outcome in jobs.run()] == [5]
@@ -119,6 +157,7 @@ def test_calls_outside_a_job_make_separate_batches():
         (lambda: square.batch([1], then=total), TypeError, "then=task.prepare"),
         (lambda: square.batch([1], then=App("other").task(lambda: 1, name="t").prepare()), ValueError, "flow shop"),
         (lambda: square.batch([1], name=""), InvalidRequest, "name"),
+        (lambda: square.batch([1], resume=True), TypeError, "resume takes the name"),
         (lambda: square.batch("12"), TypeError, "batch takes a list"),
         (lambda: square.options(replace=True).batch([1]), TypeError, "replace is for submit"),
         (lambda: total.options(delay=0).prepare(), TypeError, "delay is for submit"),
@@ -130,14 +169,6 @@ def test_a_wrong_call_stores_nothing(call, kind, message):
     with capture(app) as jobs, pytest.raises(kind, match=message):
         call()
     assert jobs.submitted == []
-
-
-def test_an_older_producer_refuses_the_first_request():
-    with intake((400, {}, json.dumps({"detail": "the option workpulling-fan-out is unknown"}))) as server:
-        task = App("f", url=server.url).task(lambda a: a, name="t")
-        with pytest.raises(InvalidRequest, match="too old for a final step; upgrade the flow"):
-            task.batch([1], then=task.prepare(2))
-    assert [request["workpulling-fan-out"] for request in server.requests] == ["true"]
 
 
 def test_members_wait_for_a_full_backlog():
@@ -191,3 +222,97 @@ def test_results_raise_unless_they_are_complete(read, answer, kind, message):
     first = ok({"items": [member(result="4")], "next": 1, "total": 2})
     with intake(first, answer) as server, pytest.raises(kind, match=message):
         read(square_at(server, retry_for=0))
+
+
+STORED = {"id": "m"}
+FULL = {"id": "", "status": 429, "problem": {"type": "no-credit", "detail": "the backlog is full"}}
+SUSPENDED = 503, {}, json.dumps({"type": "suspended", "detail": "the flow is suspended"})
+
+
+class Clock:
+    """Advances only by the sleeps of the code under test."""
+
+    now = 0.0
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = Clock()
+    monkeypatch.setattr(time, "monotonic", lambda: clock.now)
+    monkeypatch.setattr(time, "sleep", clock.sleep)
+    return clock
+
+
+@pytest.fixture(params=["a member", "a request", "the step"])
+def stalled(request):
+    """Is an intake that keeps refusing one part of a fan-out with one member."""
+    answers = {"a member": [ok([FULL])], "a request": [SUSPENDED], "the step": [ok([STORED]), SUSPENDED]}[request.param]
+    with intake(*answers, *answers[-1:] * 100) as server:
+        yield server
+
+
+def test_a_stalled_job_frees_its_slot(clock, stalled, in_job):
+    with pytest.raises(Delay, match=r"waits for its flow: the (backlog is full|flow is suspended)") as raised:
+        square_at(stalled).batch([1], then=total.prepare())
+    assert (raised.value.seconds, clock.now) == (5, pytest.approx(5))
+
+
+def test_a_stalled_call_ends_after_retry_for_and_can_be_resumed(clock, stalled):
+    task = square_at(stalled, retry_for=30)
+    with pytest.raises(Unavailable, match=r"is incomplete: the (backlog is full|flow is suspended).*resume") as raised:
+        task.batch([1], then=total.prepare())
+    assert (raised.value.batch, clock.now) == (stalled.requests[0]["workpulling-batch"], pytest.approx(30))
+    stalled.answers[:] = ok([STORED]), ok({"id": "|then|ana|b"})
+    assert task.batch([1], then=total.prepare(), resume=raised.value.batch).id == "ana|b"
+    assert (stalled.bodies[-2], stalled.requests[-1]["workpulling-after"]) == (stalled.bodies[0], raised.value.batch)
+
+
+@pytest.mark.parametrize("inside", [False, True])
+def test_the_timeout_ends_a_call_also_in_a_job(request, clock, stalled, inside):
+    if inside:
+        request.getfixturevalue("in_job")
+    with pytest.raises(Unavailable, match=r"is incomplete: the (backlog is full|flow is suspended)"):
+        square_at(stalled).options(timeout=4).batch([1], then=total.prepare())
+    assert 1.5 <= clock.now <= 4  # a last pause that would outlast the timeout is left out
+
+
+def test_neither_slow_progress_nor_a_slow_iterable_is_a_stall(clock, in_job):
+    def numbers():
+        yield from range(4)
+        clock.sleep(60)
+        yield 4
+
+    later = FULL | {"problem": {"retryAfterSeconds": 3}}
+    answers = [[later] * 5, *([STORED] + [later] * waiting for waiting in range(4, -1, -1)), {"id": "b"}]
+    with intake(*map(ok, answers)) as server:
+        assert square_at(server).batch(numbers()).id == "b"
+    assert [request["workpulling-fan-out"] for request in server.requests] == ["without-step"] * 6 + [None]
+
+
+def test_the_timeout_includes_the_iterable(clock):
+    with intake() as server, pytest.raises(Unavailable, match="the timeout has passed"):
+        square_at(server).options(timeout=4).batch(clock.sleep(5) or 1 for _ in range(2))
+    assert server.requests == []
+
+
+@pytest.mark.parametrize("per_line", [False, True])
+@pytest.mark.parametrize(
+    ("problem", "inside", "kind", "message"),
+    [
+        ("batch-sealed", True, Reject, "give each call its own name"),
+        ("batch-sealed", False, InvalidRequest, "without resume"),
+        ("batch-cancelled", True, Reject, "was cancelled"),
+        ("batch-cancelled", False, JobCancelled, "409"),
+    ],
+)
+def test_a_batch_that_refuses_members_gets_no_step(request, per_line, problem, inside, kind, message):
+    if inside:
+        request.getfixturevalue("in_job")
+    body = {"type": f"https://workpulling.dev/problems/{problem}"}
+    answer = ok([{"id": "", "status": 409, "problem": body}]) if per_line else (409, {}, json.dumps(body))
+    with intake(answer) as server, pytest.raises(kind, match=message):
+        square_at(server).batch([1], then=total.prepare())
+    assert [request["workpulling-fan-out"] for request in server.requests] == ["true"]

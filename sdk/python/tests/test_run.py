@@ -20,6 +20,7 @@ from workpulling import (
     IdReused,
     JobCancelled,
     JobFailed,
+    NotFinished,
     NotFound,
     Reject,
     ResultUnavailable,
@@ -197,13 +198,16 @@ def test_a_final_step_reads_its_members(also_captured, pages):
     assert app.client.batch(batch.id).counts() == BatchCounts(len(pages), 0, len(pages), 0, 0)
 
 
-def test_a_cancelled_member_is_an_error_for_the_final_step(also_captured):
+def test_a_cancelled_member_holds_the_final_step(also_captured):
     batch = read.options(delay=3600, key="cancelled").batch(["a"], then=bind.prepare("title"))
     final_step = bind.job(final_step_of(batch))
     assert (final_step.status().phase, batch.counts()) == ("scheduled", BatchCounts(1, 1, 0, 0, 0))
     [member] = app.client.jobs(key="cancelled")
     assert app.client.job(member.id).cancel()
-    assert final_step.result(TIMEOUT) == ["title", "JobCancelled"]
+    with pytest.raises(NotFinished):
+        final_step.wait(0.2)
+    assert [type(outcome) for outcome in read.results(batch.id)] == [JobCancelled]
+    assert final_step.cancel()
 
 
 def test_results_raise_for_a_success_without_its_result(also_captured):

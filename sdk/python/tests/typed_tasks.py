@@ -51,6 +51,7 @@ async def right() -> None:
     assert_type(send.options(unique=True).submit("ana"), JobHandle[Receipt])
     assert_type(send.batch(["ana"], ["Hello"], then=double.prepare(1)).counts(), BatchCounts)
     assert_type(await (await double.abatch(range(3), name="a")).counts(), BatchCounts)
+    assert_type(double.options(timeout=5).batch(range(3), resume="a").id, str)
     assert_type(next(send.results()), Receipt | WorkpullingError)
     assert_type(await anext(double.aresults("a")), int | WorkpullingError)
 

@@ -58,6 +58,8 @@ export interface Task<Input = unknown, Returned = unknown, Result = Received<Awa
    * Submits the inputs in bulk, and returns once they and the final step are stored. It waits for no result.
    *
    * If a job repeats the call in a later attempt, nothing is stored twice.
+   *
+   * If the flow takes nothing, it throws Delay after five seconds in a job, and elsewhere Unavailable after retryFor.
    */
   batch(inputs: Iterable<Input> | AsyncIterable<Input>, options?: BatchOptions): Promise<BatchHandle>;
   /** Returns a job for the option then of batch. It submits nothing. */

@@ -12,11 +12,14 @@ import {
   UNKNOWN,
 } from "./bulk.js";
 import type { Content } from "./codec.js";
+import type { Request, Response } from "./connection.js";
 import { currentJob } from "./context.js";
-import { asError, InvalidRequest, NotFound } from "./errors.js";
+import { asError, Delay, InvalidRequest, Reject, Unavailable, WorkpullingError } from "./errors.js";
 import {
   batchPath,
   type CallOptions,
+  closeRequest,
+  deadlineOf,
   type Flow,
   isGiven,
   type JobOptions,
@@ -27,24 +30,31 @@ import {
   signalOf,
   sleep,
 } from "./flow.js";
-import { newId } from "./ids.js";
 import { type Job, optional } from "./job.js";
 import { addTrace } from "./libraries.js";
 import { checkOptions } from "./options.js";
 
 const MEMBER_OPTIONS = ["key", "priority", "delay", "notBefore", "expires", "signal"] as const;
-const NOT_FOR_MEMBERS = ["id", "batch", "replace", "unique", "coalesce", "timeout"];
-const NOT_FOR_FINAL_STEP = [...NOT_FOR_MEMBERS, "delay", "notBefore", "expires"];
+const NOT_FOR_MEMBERS = ["id", "batch", "replace", "unique", "coalesce"];
+const NOT_FOR_FINAL_STEP = [...NOT_FOR_MEMBERS, "timeout", "delay", "notBefore", "expires"];
+
+// A job that waited longer for room could hold the slot that its own members need to make that room.
+const STALL_SECONDS_IN_JOB = 5;
+const DELAY_SECONDS = 5;
 
 /** The flow makes the id of a final step from this and the id of its batch. */
 export const FINAL_STEP_PREFIX = "|then|";
 
-/** The options other than then and name apply to the members. */
+/** The options that are not declared here apply to the members. */
 export interface BatchOptions extends Pick<JobOptions, (typeof MEMBER_OPTIONS)[number]> {
-  /** The final step, from a task's prepare. It starts when no member is unfinished or a dead letter. */
+  /** The final step, from a task's prepare. It starts when every member has succeeded. */
   then?: PreparedJob;
   /** Begins the name of the batch. In a job, it tells two fan-outs of one task apart. */
   name?: string;
+  /** The batch of the Unavailable that an earlier call threw. This call continues it, and runs no member twice. */
+  resume?: string;
+  /** The seconds after which the call throws Unavailable. */
+  timeout?: number;
 }
 
 export type FinalStepOptions = Pick<JobOptions, "key" | "priority">;
@@ -60,8 +70,6 @@ export interface BatchCounts {
 }
 
 interface BatchJson {
-  id: string;
-  state: string;
   total: number;
   counts: Record<"stored" | "confirmed" | "deadLettered" | "dropped" | "cancelled", number>;
 }
@@ -84,7 +92,9 @@ export class BatchHandle {
 
   /** Reads the counts in one request. The final step is in none of them. */
   async counts(options: CallOptions = {}): Promise<BatchCounts> {
-    const { total, counts } = await askBatch(this.#flow, "GET", batchPath(this.id), signalOf("counts", options));
+    const signal = signalOf("counts", options);
+    const response = await this.#flow.send({ method: "GET", path: batchPath(this.id) }, { signal });
+    const { total, counts } = jsonOf(response) as BatchJson;
     const failed = counts.deadLettered + counts.dropped;
     return { total, unfinished: counts.stored, succeeded: counts.confirmed, failed, cancelled: counts.cancelled };
   }
@@ -125,26 +135,25 @@ const batchesOfAttempt = new WeakMap<Job, Set<string>>();
 export async function submitBatch(
   flow: Flow,
   payloads: Payloads,
-  { then, name: givenName, ...options }: BatchOptions,
+  { then, name: givenName, resume, timeout, ...options }: BatchOptions,
   format: JobFormat,
 ): Promise<BatchHandle> {
   refuseOptions("batch", options, NOT_FOR_MEMBERS);
-  checkOptions<BatchOptions>("batch", options, ["then", "name", ...MEMBER_OPTIONS]);
+  checkOptions<BatchOptions>("batch", options, ["then", "name", "resume", "timeout", ...MEMBER_OPTIONS]);
   checkPayloads("batch", payloads);
   if (givenName === "") throw new InvalidRequest("the name of a batch must not be empty");
+  if (isGiven(resume) && !(resume && typeof resume === "string")) {
+    throw new TypeError("resume takes the name of a batch; pass the batch of the error that the earlier call threw");
+  }
+  const deadline = deadlineOf(timeout);
   const job = currentJob();
   const step = isGiven(then) ? await PreparedJob.stepOf(then, flow.name) : undefined;
   const readable = (givenName ?? format.type).replace(/[^\w.]+/g, "-").slice(0, 40);
   const suffix = job ? digestInJob(job, format.type, givenName, step) : randomBytes(16).toString("hex");
-  const name = `${readable}-${suffix}`;
+  const name = isGiven(resume) ? resume : `${readable}-${suffix}`;
   const release = job && reserveName(job, `${flow.name}/${name}`, format.type);
   try {
-    const earlier = job && (await findOwnBatch(flow, name, options.signal));
-    if (earlier && earlier.state !== "open") return new BatchHandle(earlier.id, flow);
-    await storeMembers(flow, name, payloads, options, format, step !== undefined);
-    if (step) return new BatchHandle(await storeFinalStep(flow, name, step, options.signal), flow);
-    const closed = await askBatch(flow, "POST", `${batchPath(name)}/close?create=true`, options.signal);
-    return new BatchHandle(closed.id, flow);
+    return new BatchHandle(await new FanOut(flow, name, payloads, options, format, deadline).store(step), flow);
   } catch (error) {
     release?.(); // the handler may repeat the call
     throw error;
@@ -166,26 +175,13 @@ function digestInJob(job: Job, type: string, name = "", step?: FinalStep): strin
   return digestOf(`${parts.join("\0")}\0`, step?.body);
 }
 
-/** Refuses a second use of a name in one attempt, which would pass for a repeat and store nothing. */
+/** Refuses a second use of a name in one attempt, whose members would pass for repeats if they equal the first's. */
 function reserveName(job: Job, name: string, type: string): () => void {
   const names = batchesOfAttempt.get(job) ?? new Set();
   if (names.has(name))
     throw new Error(`this job has already made this batch of task ${type}; give each call another name`);
   batchesOfAttempt.set(job, names.add(name));
   return () => names.delete(name);
-}
-
-async function askBatch(flow: Flow, method: string, path: string, signal?: AbortSignal): Promise<BatchJson> {
-  return jsonOf(await flow.send({ method, path }, { signal })) as BatchJson;
-}
-
-async function findOwnBatch(flow: Flow, name: string, signal?: AbortSignal): Promise<BatchJson | undefined> {
-  try {
-    return await askBatch(flow, "GET", `${batchPath(name)}?own=true`, signal);
-  } catch (error) {
-    if (error instanceof NotFound) return undefined;
-    throw error;
-  }
 }
 
 /** Returns a source of ids that do not depend on the order of the payloads, which a repeated query may change. */
@@ -199,60 +195,125 @@ function memberIds(batch: string): (content: Content) => string {
   };
 }
 
-/** Throws if a payload does not become a job, so that no final step follows an incomplete batch. */
-async function storeMembers(
-  flow: Flow,
-  name: string,
-  payloads: Payloads,
-  options: JobOptions,
-  format: JobFormat,
-  hasFinalStep: boolean,
-): Promise<void> {
-  const chunk: Entry[] = [];
-  const throwIfRefused = (): void => {
-    const refused = chunk.find((entry) => entry.outcome !== UNKNOWN);
-    if (refused) throw asError(refused.outcome);
-  };
-  const memberFormat = { ...format, eventId: memberIds(name) };
-  const submitter = new BulkSubmitter(flow, name, payloads, options, memberFormat, {
-    onTaken: (entry) => chunk.push(entry),
-  });
-  submitter.headers["workpulling-resume"] = "true";
-  submitter.headers["workpulling-cancellations"] = "0";
-  // An older producer refuses this header, and so stores no member of a batch whose final step it would refuse.
-  if (hasFinalStep) submitter.headers["workpulling-fan-out"] = "true";
-  try {
-    while (!submitter.exhausted) {
-      options.signal?.throwIfAborted();
-      chunk.length = 0;
-      await submitter.take(CHUNK_JOBS);
-      throwIfRefused();
-      while (submitter.unsent.length > 0) {
-        const pause = submitter.nextSend - now();
-        if (pause > 0) await sleep(pause, options.signal);
-        await submitter.send();
-        throwIfRefused();
-      }
-    }
-  } finally {
-    submitter.closeSource();
-  }
-}
+/** The state of one call of batch. */
+class FanOut {
+  readonly #submitter: BulkSubmitter;
+  readonly #signal?: AbortSignal;
+  readonly #inJob = currentJob() !== undefined;
+  readonly #chunk: Entry[] = [];
+  #giveUpAt = Infinity; // the earlier of the deadline and the end of the wait for progress
 
-/** Returns the id of the batch. */
-async function storeFinalStep(flow: Flow, name: string, step: FinalStep, signal?: AbortSignal): Promise<string> {
-  const { body, options } = step;
-  const headers = {
-    ...addTrace(optionHeaders(options)),
-    "content-type": step.contentType,
-    "idempotency-key": newId(),
-    "workpulling-type": encodeURIComponent(step.type),
-    "workpulling-after": encodeURIComponent(name),
-    "workpulling-cancellations": "0",
-  };
-  const { id } = jsonOf(
-    await flow.send({ method: "POST", path: "jobs", headers, body, options }, { signal }),
-  ) as Receipt;
-  await flow.standIn?.afterSubmit(flow.name, [id]);
-  return id.slice(FINAL_STEP_PREFIX.length);
+  constructor(
+    private readonly flow: Flow,
+    private readonly name: string,
+    payloads: Payloads,
+    options: JobOptions,
+    format: JobFormat,
+    private readonly deadline?: number,
+  ) {
+    const memberFormat = { ...format, eventId: memberIds(name) };
+    this.#submitter = new BulkSubmitter(flow, name, payloads, options, memberFormat, {
+      onTaken: (entry) => this.#chunk.push(entry),
+      onStored: () => this.#noteProgress(),
+    });
+    this.#signal = options.signal;
+  }
+
+  /** Returns the id of the batch. No final step follows an error about a member. */
+  async store(step?: FinalStep): Promise<string> {
+    const submitter = this.#submitter;
+    submitter.headers["workpulling-fan-out"] = step ? "true" : "without-step";
+    submitter.headers["workpulling-resume"] = "true";
+    submitter.headers["workpulling-cancellations"] = "0";
+    const explain = (error: unknown): never => {
+      throw this.#explained(error);
+    };
+    try {
+      while (!submitter.exhausted) {
+        this.#signal?.throwIfAborted();
+        await submitter.take(CHUNK_JOBS);
+        this.#noteProgress(); // the iterable's time is not the flow's
+        await this.#storeChunk().catch(explain);
+      }
+    } finally {
+      submitter.closeSource();
+    }
+    const last = step ? this.#stepRequest(step) : closeRequest(this.name);
+    const { id } = jsonOf(await this.#request(last).catch(explain)) as Receipt;
+    if (!step) return id;
+    await this.flow.standIn?.afterSubmit(this.flow.name, [id]);
+    return id.slice(FINAL_STEP_PREFIX.length);
+  }
+
+  async #storeChunk(): Promise<void> {
+    const submitter = this.#submitter;
+    this.#throwIfRefused();
+    this.#checkDeadline(); // an async source may give nothing to send
+    while (submitter.unsent.length > 0) {
+      if (submitter.retryCause) {
+        if (now() >= this.#giveUpAt) throw submitter.retryCause;
+        await sleep(Math.max(0, Math.min(submitter.nextSend, this.#giveUpAt) - now()), this.#signal);
+      }
+      await submitter.send((request) => this.#request(request));
+      this.#throwIfRefused();
+    }
+    this.#chunk.length = 0;
+  }
+
+  #stepRequest({ type, body, contentType, options }: FinalStep): Request {
+    const batch = encodeURIComponent(this.name);
+    const headers = {
+      ...addTrace(optionHeaders(options)),
+      "content-type": contentType,
+      "idempotency-key": batch,
+      "workpulling-type": encodeURIComponent(type),
+      "workpulling-after": batch,
+      "workpulling-cancellations": "0",
+    };
+    return { method: "POST", path: "jobs", headers, body, options };
+  }
+
+  async #request(request: Request): Promise<Response> {
+    this.#checkDeadline();
+    return this.flow.send(request, { signal: this.#signal, deadline: this.#giveUpAt, abortAt: this.deadline });
+  }
+
+  #throwIfRefused(): void {
+    const refused = this.#chunk.find((entry) => entry.outcome !== UNKNOWN);
+    if (refused) throw asError(refused.outcome);
+  }
+
+  #checkDeadline(): void {
+    if (now() < (this.deadline ?? Infinity)) return;
+    throw this.#submitter.retryCause ?? new Unavailable("the timeout has passed");
+  }
+
+  #noteProgress(): void {
+    const stallSeconds = this.#inJob ? STALL_SECONDS_IN_JOB : this.flow.retryFor;
+    this.#giveUpAt = Math.min(now() + stallSeconds, this.deadline ?? Infinity);
+  }
+
+  /** Turns the flow's refusal into the outcome of the calling job, or into an error that has the remedy. */
+  #explained(error: unknown): unknown {
+    if (!(error instanceof WorkpullingError)) return error;
+    const { problem } = error;
+    const batch = `batch ${this.name}`;
+    if (error instanceof Unavailable) {
+      // A job whose timeout is too short must use up its attempts, instead of being delayed without end.
+      if (this.#inJob && this.#giveUpAt !== this.deadline) {
+        return new Delay(DELAY_SECONDS, `${batch} waits for its flow: ${error.message}`);
+      }
+      const message = `${batch} is incomplete: ${error.message}; to continue, repeat the call with that name as resume`;
+      return Object.assign(new Unavailable(message, { problem }), { batch: this.name });
+    }
+    if (problem === "batch-sealed") {
+      const message = `${batch} already has its final step, and takes no other members`;
+      if (this.#inJob) return new Reject(`${message}; give each call its own name, such as that of its page`);
+      return new InvalidRequest(`${message}; submit those without resume`, { problem });
+    }
+    if (problem === "batch-cancelled" && this.#inJob) {
+      return new Reject(`${batch} was cancelled; to start again, submit a new job`);
+    }
+    return error;
+  }
 }

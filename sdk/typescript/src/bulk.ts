@@ -1,6 +1,7 @@
 // Submits the jobs of a batch in bulk, for map and batch.
 
 import type { Content } from "./codec.js";
+import type { Request, Response } from "./connection.js";
 import * as errors from "./errors.js";
 import { type Flow, type JobOptions, jsonOf, now, optionHeaders, sleep } from "./flow.js";
 import { addTrace } from "./libraries.js";
@@ -59,6 +60,8 @@ export class BulkSubmitter {
   exhausted = false;
   /** The time before which a flow that was full should get no request. */
   nextSend = 0;
+  /** Why the last request has left jobs unsent. */
+  retryCause?: Error;
 
   readonly #flow: Flow;
   readonly #name: string;
@@ -148,7 +151,9 @@ export class BulkSubmitter {
   }
 
   /** Sends one request of unsent jobs. Those for which the flow has no room stay unsent. */
-  async send(): Promise<void> {
+  async send(
+    exchange = (request: Request): Promise<Response> => this.#flow.send(request, { signal: this.#options.signal }),
+  ): Promise<void> {
     // A large job goes alone, so that the flow's limit on a request refuses no other job with it.
     const large = this.unsent.length > 1 && (this.unsent.at(-1)?.event.length ?? 0) > CHUNK_BYTES;
     const chunk = large ? this.unsent.slice(0, -1) : this.unsent;
@@ -156,7 +161,7 @@ export class BulkSubmitter {
     let receipts: Receipt[] = [];
     try {
       const request = { method: "POST", path: "jobs", headers: this.headers, body, options: this.#options };
-      receipts = jsonOf(await this.#flow.send(request, { signal: this.#options.signal })) as Receipt[];
+      receipts = jsonOf(await exchange(request)) as Receipt[];
     } catch (error) {
       if (!(error instanceof errors.InvalidRequest) || error.problem !== "too-large") throw error;
       for (const entry of chunk) [entry.outcome, entry.event] = [error, ""];
@@ -182,6 +187,7 @@ export class BulkSubmitter {
     }
     this.unsent = this.unsent.filter((entry) => entry.event);
     if (cancellation) throw cancellation;
+    this.retryCause = cause;
     if (cause) this.nextSend = now() + this.#flow.pause(++this.#refusals, cause, retryAfter);
     await this.#flow.standIn?.afterSubmit(
       this.#flow.name,

@@ -16,8 +16,9 @@ import {
   type WorkpullingError,
 } from "./errors.js";
 import {
-  batchPath,
   type CallOptions,
+  closeRequest,
+  deadlineOf,
   Flow,
   isGiven,
   JOB_OPTIONS,
@@ -203,8 +204,7 @@ export async function submit<Result>(
   const conflict = given.unique && NOT_WITH_UNIQUE.find((name) => isGiven(given[name]));
   if (conflict) throw new TypeError(`unique cannot be combined with ${conflict}; leave out one of them`);
   if (batch === "") throw new InvalidRequest("the name of a batch must not be empty"); // the job would join none
-  if (timeout !== undefined && !(timeout > 0)) throw new RangeError("timeout must be more than 0 seconds");
-  const deadline = timeout === undefined ? undefined : now() + timeout;
+  const deadline = deadlineOf(timeout);
   const storeAs = (id?: string, delay?: number): Promise<Receipt> =>
     store(flow, content, given, { id, type, delay, deadline });
   const { id } = await (isGiven(given.coalesce)
@@ -255,7 +255,7 @@ async function store(
   if (unique) headers["workpulling-unique"] = "true";
   if (type !== undefined) headers["workpulling-type"] = encodeURIComponent(type);
   const request = { method: "POST", path: "jobs", headers, body, options };
-  const sending = { jobId: id, signal, deadline, strict: deadline !== undefined };
+  const sending = { jobId: id, signal, deadline, abortAt: deadline };
   let isRepeatExpected = batch !== undefined || callerHasRunBefore();
   const response = await flow
     .send(request, { ...sending, onResend: () => (isRepeatExpected = true) })
@@ -358,14 +358,7 @@ export class Client<Payload = unknown, Result = unknown> {
 
   /** Says that no more jobs follow, so that the batch completes when its jobs have ended. It can be empty. */
   async closeBatch(name: string, options: CallOptions = {}): Promise<void> {
-    const signal = signalOf("closeBatch", options);
-    try {
-      await this.#flow.send({ method: "POST", path: `${batchPath(name)}/close?create=true` }, { signal });
-    } catch (error) {
-      if (!(error instanceof NotFound)) throw error;
-      const advice = `if the batch is empty, upgrade the flow ${this.#flow.name}, whose producer cannot close it`;
-      throw new NotFound(`${error.message}; ${advice}`, error);
-    }
+    await this.#flow.send(closeRequest(name), { signal: signalOf("closeBatch", options) });
   }
 
   /**

@@ -105,6 +105,8 @@ export class AccessDenied extends WorkpullingError {
 /** The flow did not answer or took no jobs for too long. A submitted job may be stored. */
 export class Unavailable extends WorkpullingError {
   override name = "Unavailable";
+  /** The name of the batch that a task's batch has left incomplete. Its option resume takes it. */
+  batch?: string;
 }
 
 /** The client cannot tell where the flow is, or cannot read its token or CA. */

@@ -93,8 +93,8 @@ export interface SendOptions extends CallOptions {
   jobId?: string;
   /** A time on the clock that now() reads. */
   deadline?: number;
-  /** The deadline also ends a request that is on its way. */
-  strict?: boolean;
+  /** The time that also ends a request that is on its way. It must not be before the deadline. */
+  abortAt?: number;
   /** Is called before the request is repeated, if an earlier try may have had its effect. */
   onResend?: () => void;
 }
@@ -133,11 +133,7 @@ const UNDECIDED_PROBLEMS = [undefined, "unavailable", "internal"];
 const FEATURES: Partial<Record<string, string>> = {
   type: "tasks",
   batch: "batches",
-  resume: "resuming a batch",
-  cancellations: "resuming a batch",
   unique: "unique jobs",
-  "fan-out": "a final step",
-  after: "a final step",
 };
 
 /** Returns monotonic seconds. */
@@ -162,6 +158,17 @@ export function startWait(call: string, options: WaitOptions): Wait {
 export const jsonOf = (response: Response): unknown => JSON.parse(response.body.toString());
 export const jobPath = (id: string): string => `jobs/${encodeURIComponent(id)}`;
 export const batchPath = (name: string): string => `batches/${encodeURIComponent(name)}`;
+export const closeRequest = (batch: string): Request => ({
+  method: "POST",
+  path: `${batchPath(batch)}/close?create=true`,
+});
+
+/** Returns the time at which the timeout of a submitting call ends. */
+export function deadlineOf(timeout?: number): number | undefined {
+  if (timeout === undefined) return undefined;
+  if (!(timeout > 0)) throw new RangeError("timeout must be more than 0 seconds");
+  return now() + timeout;
+}
 
 export function signalOf(call: string, options: CallOptions): AbortSignal | undefined {
   checkOptions(call, options, ["signal"]);
@@ -203,7 +210,7 @@ export class Flow {
 
   constructor(
     readonly name: string,
-    private readonly retryFor: number,
+    readonly retryFor: number,
     location: Location,
     private readonly allowWaitInJob = false,
   ) {
@@ -257,7 +264,7 @@ export class Flow {
 
   /** Returns a successful response. It repeats the request until the deadline, or else for retryFor. */
   async send(request: Request, options: SendOptions): Promise<Response> {
-    const { jobId, signal, deadline = now() + this.retryFor, strict, onResend } = options;
+    const { jobId, signal, deadline = now() + this.retryFor, abortAt, onResend } = options;
     const { standIn } = this;
     share(signal);
     // A submission carries the ids of its jobs, so the flow recognizes a repeat.
@@ -265,7 +272,7 @@ export class Flow {
     let next = repeatsEarly ? { ...request, timeout: FIRST_ANSWER_SECONDS } : request;
     for (let tries = 1, unauthorized = 0; ; tries++) {
       signal?.throwIfAborted();
-      const limited = strict ? { ...next, limit: deadline - now() } : next;
+      const limited = abortAt === undefined ? next : { ...next, limit: abortAt - now() };
       const response = await (standIn?.send(this.name, request) ??
         this.#connection.send(limited, signal).catch(asError));
       if (response instanceof SilentConnection && repeatsEarly && !next.newConnection) {
@@ -292,7 +299,7 @@ export class Flow {
       const pause = this.pause(tries, error, retryAfter);
       const left = deadline - now();
       // A request without time for its answer would hide the cause.
-      if (left <= (strict ? pause : retryAfter)) throw error;
+      if (left <= (abortAt === undefined ? retryAfter : pause)) throw error;
       await sleep(Math.min(pause, left), signal);
       if (!(response instanceof NotConnected) && UNDECIDED_PROBLEMS.includes(error.problem)) onResend?.();
     }

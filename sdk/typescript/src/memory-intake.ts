@@ -23,6 +23,8 @@ export interface StoredJob extends Submission {
   result?: Content & { error?: Error };
   /** Is set while a handler has the job. */
   cancelAttempt?: () => void;
+  /** The name of the batch whose member the job is. */
+  batch?: string;
   /** The members of the batch, if the job is its final step. */
   members?: () => StoredJob[];
 }
@@ -67,7 +69,7 @@ const isHeldFinalStep = ({ members, status }: StoredJob): boolean =>
 /** Returns the members that keep a final step from starting. */
 export function blockersOf(job: StoredJob): StoredJob[] {
   if (!isHeldFinalStep(job)) return [];
-  return job.members?.().filter(({ status }) => status.state === "stored" || status.state === "dead-lettered") ?? [];
+  return job.members?.().filter(({ status }) => status.state !== "confirmed") ?? [];
 }
 
 function cancel(job: StoredJob): void {
@@ -90,7 +92,6 @@ function itemOf({ status, result }: StoredJob): Page["items"][number] {
 export class MemoryIntake {
   readonly #jobs = new Map<string, StoredJob>();
   readonly #batches = new Map<string, Batch>();
-  readonly #inBatch = new Set<string>();
 
   /** finish is called for a job that a client waits for. It must end the job, or throw. */
   constructor(
@@ -142,23 +143,29 @@ export class MemoryIntake {
     const shared = headers["workpulling-unique"] && [...this.#jobs.values()].find((job) => canShare(job, submission));
     if (shared) return { id: shared.id, status: 200, new: false, state: "stored" };
     const earlier = this.#jobs.get(id);
+    const batch = decoded(headers["workpulling-batch"]);
+    const isMember = batch !== undefined && earlier?.batch === batch;
+    if (isMember && headers["workpulling-fan-out"]) return { id, status: 200, new: false, state: earlier.status.state };
+    if (batch && !isMember && this.#jobs.has(FINAL_STEP_PREFIX + batch)) {
+      const detail = `the batch ${batch} already has its final step`;
+      return { id, status: 409, problem: { type: "batch-sealed", detail } };
+    }
     const isNew = !earlier || this.#replaces(submission, earlier);
     if (isNew) {
       if (earlier) cancel(earlier);
-      this.#add(submission);
     } else if (!isRepeat(submission, earlier)) {
       const fate = earlier.status.state === "confirmed" ? "has succeeded" : "is known";
       const detail = `the job of this id ${fate} with other content or options; use a new id`;
       return { id, status: 422, problem: { type: "id-reused", detail } };
     }
-    const batch = decoded(headers["workpulling-batch"]);
-    if (batch && !this.#inBatch.has(id)) {
-      this.#inBatch.add(id);
+    const job = isNew ? this.#add(submission, earlier?.batch) : earlier;
+    if (batch && job.batch === undefined) {
+      job.batch = batch;
       const joined = this.#createBatch(batch);
       joined.ids.push(id);
       joined.closed = false;
     }
-    return { id, status: 200, new: isNew, state: isNew ? "stored" : earlier.status.state };
+    return { id, status: 200, new: isNew, state: job.status.state };
   }
 
   #replaces(submission: Submission, earlier: StoredJob): boolean {
@@ -167,18 +174,19 @@ export class MemoryIntake {
     return state !== "stored" || hasStart(submission) || hasStart(earlier) || !isRepeat(submission, earlier);
   }
 
-  #add(submission: Submission): void {
+  #add(submission: Submission, batch?: string): StoredJob {
     const { id, headers } = submission;
     const type = submission.type === DEFAULT_TYPE ? undefined : submission.type;
     const key = decoded(headers["workpulling-key"]);
     const after = decoded(headers["workpulling-after"]);
     const phase = after || hasStart(submission) ? "scheduled" : "runnable";
     const status = { id, type, key, state: "stored", phase, attempts: 0, storedAt: new Date() } as const;
-    const job: StoredJob = { ...submission, status };
+    const job: StoredJob = { ...submission, status, batch };
     if (after) job.members = () => this.#jobsOf(this.#createBatch(after).ids);
     this.#jobs.delete(id); // a replacement is listed last
     this.#jobs.set(id, job);
     this.onStored(job);
+    return job;
   }
 
   #createBatch(name: string): Batch {

@@ -166,8 +166,10 @@ class RecordedJob implements CapturedJob {
       if (member.#stored.status.state === "stored") await member.attempt();
     }
     const [blocker] = blockersOf(this.#stored);
-    if (blocker)
-      throw this.#notFinished(`waits for the member ${blocker.id}, which is ${blocker.status.state}; run that again`);
+    if (blocker) {
+      const remedy = "replace that or run it again, or call the step's own run";
+      throw this.#notFinished(`is held by the member ${blocker.id}, which is ${blocker.status.state}; ${remedy}`);
+    }
     const { state, error } = await this.run();
     if (state === "delayed")
       throw this.#notFinished(`is delayed (${error?.message ?? ""}); wait again to run it again`);

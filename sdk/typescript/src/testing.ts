@@ -17,7 +17,7 @@ export interface Capture extends Disposable {
   /**
    * Runs each waiting job of the apps once, in order, and also those that they submit. It ignores delays.
    *
-   * A final step runs only if no member of its batch waits or has failed. Its own run forces it.
+   * A final step runs only if every member of its batch has succeeded. Its own run forces it.
    */
   run(): Promise<CapturedOutcome[]>;
   /** Lets clients reach their flows again. */

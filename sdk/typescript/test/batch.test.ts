@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { App, currentJob, Reject, type Task } from "../src/index.js";
+import { test, type TestContext } from "node:test";
+import { App, currentJob, Delay, Reject, type Task, Unavailable } from "../src/index.js";
 import { capture, runJob } from "../src/testing.js";
 import { type Answer, intake } from "./support.js";
 
-console.error = () => undefined;
+console.error = console.warn = () => undefined;
 
 function album(url?: string, retryFor?: number) {
   const app = new App("f", { url, retryFor });
@@ -55,30 +55,29 @@ test("outside a job, a second call of the same name makes another batch", async 
 });
 
 test("a refusal ends the call before the final step", async (t) => {
-  const tooOld: Answer = [400, {}, '{"detail": "the option workpulling-fan-out is unknown; …"}'];
-  const { url, requests } = await intake(t, [tooOld, receipts(201, 400)]);
+  const { url, requests } = await intake(t, [receipts(201, 400)]);
   const { square, total } = album(url);
   const then = total.prepare("x");
-  await assert.rejects(square.batch([1], { then }), /too old for a final step; upgrade the flow/);
   await assert.rejects(square.batch([1, 2], { then }), { name: "InvalidRequest", message: "no" });
   await assert.rejects(square.batch([1, NaN], { then }), /payload 2/);
   await assert.rejects(total.batch(["a"], { then: square.prepare(NaN) }), /non-finite/);
+  await assert.rejects(square.options({ resume: true }).batch([1]), /resume takes the name/);
   await assert.rejects(square.options({ unique: true }).batch([1]), /unique is not for batch/);
   await assert.rejects(square.batch([1], { then: new App("g").task("a", () => 1).prepare() }), /belongs to flow g/);
   // @ts-expect-error: a task is not a prepared job
   await assert.rejects(square.batch([1], { then: total }), /task.prepare/);
   assert.throws(() => total.options({ delay: 1 }).prepare("x"), /delay is not for prepare/);
   assert.throws(() => square.results(), /not the final step/);
-  assert.equal(requests.length, 2);
+  assert.equal(requests.length, 1);
 });
 
-test("a captured final step waits for a failed member, and reads each outcome", async () => {
+test("a captured final step is held by a failed or cancelled member, until its own run", async () => {
   const { app, square, total, totals } = album();
   using jobs = capture(app, { throwErrors: false });
   const batch = await square.batch([2, -3, 2, 4], { then: total.prepare("x") });
   const [, negative, , last, step] = jobs.submitted;
   await square.job(last?.id ?? "").cancel();
-  await assert.rejects(total.job(step?.id ?? "").result(), /waits for the member .* dead-lettered/);
+  await assert.rejects(total.job(step?.id ?? "").result(), /held by the member .* dead-lettered/);
   await jobs.run();
   assert.deepEqual(totals, []);
   assert.deepEqual(await app.client.batch(batch.id).counts(), {
@@ -89,7 +88,10 @@ test("a captured final step waits for a failed member, and reads each outcome", 
     cancelled: 1,
   });
   await negative?.run();
-  await jobs.run();
+  await square.batch([2, -3, 2, 4], { then: total.prepare("x"), resume: batch.id });
+  assert.deepEqual(await jobs.run(), []);
+  await assert.rejects(total.job(step?.id ?? "").result(), /held by the member .* cancelled/);
+  await step?.run();
   assert.deepEqual(totals, [[4, 9, 4, "JobCancelled"]]);
 });
 
@@ -181,6 +183,127 @@ test("captured results throw for a success without its result", async () => {
   const { id } = await inverse.batch([2, 0]);
   await jobs.run();
   await assert.rejects(read(inverse, id), /^ResultUnavailable: the member .* has no result/);
+});
+
+test("a further page is stored, or rejects its job", async () => {
+  for (const [step, named, state, members] of [
+    [false, false, "confirmed", [2, 3]],
+    [true, true, "confirmed", [2, 3]],
+    [true, false, "rejected", [2]],
+  ] as const) {
+    const { app, square, total } = album();
+    let page = 0;
+    const parent = app.task("parent", async () => {
+      const name = named ? `page-${page}` : undefined;
+      await square.batch([page + 2], { then: step ? total.prepare("x") : undefined, name });
+      if (page++ === 0) throw new Delay();
+    });
+    using jobs = capture(app);
+    await parent.submit();
+    assert.equal((await jobs.submitted[0]?.run())?.state, "delayed");
+    const outcome = await jobs.submitted[0]?.run();
+    assert.deepEqual([outcome?.state, String(outcome?.error).includes("its own name")], [state, state === "rejected"]);
+    const payloads = jobs.submitted.filter(({ type }) => type === "square").map(({ payload }) => payload);
+    assert.deepEqual(payloads, members);
+  }
+});
+
+const stored = { id: "m", status: 201 };
+const full = { status: 429, problem: { detail: "the backlog is full", retryAfterSeconds: 0.001 } };
+const suspended: Answer = [503, {}, '{"detail": "the flow is suspended"}'];
+const CAUSE = "the (backlog is full|flow is suspended)";
+
+/** Is an intake with a clock, which advances only by two seconds for each request, and by pass. */
+async function slowIntake(t: TestContext, answers: Answer[]) {
+  const { url, requests } = await intake(t, answers);
+  let passed = 0;
+  t.mock.method(performance, "now", () => 1000 * (2 * requests.length + passed));
+  return { url, requests, pass: (seconds: number) => (passed += seconds) };
+}
+
+/** Returns the error of a call, which runs in a job or outside. */
+async function errorOf(inJob: boolean, call: () => Promise<unknown>): Promise<unknown> {
+  if (!inJob) return call().catch((error: unknown) => error);
+  return (await runJob(new App("f").task("parent", call), undefined)).error;
+}
+
+for (const [part, before, refusal] of [
+  ["a member", [], ok([full])],
+  ["a request", [], suspended],
+  ["the step", [ok([stored])], suspended],
+] as [string, Answer[], Answer][]) {
+  const refusals = (count: number) => [...before, ...Array<Answer>(count).fill(refusal)];
+
+  test(`a job frees its slot if the flow keeps refusing ${part}`, async (t) => {
+    const { url, requests } = await slowIntake(t, refusals(3));
+    const { square, total } = album(url);
+    const error = await errorOf(true, () => square.batch([1], { then: total.prepare("x") }));
+    assert.ok(error instanceof Delay);
+    assert.match(error.message, new RegExp(`waits for its flow: ${CAUSE}`));
+    assert.deepEqual([error.seconds, requests.length], [5, before.length + 3]);
+  });
+
+  test(`a call ends after retryFor if the flow keeps refusing ${part}, and can be resumed`, async (t) => {
+    const { url, requests } = await slowIntake(t, [...refusals(2), ok([stored]), ok({ id: "|then|ana|b" })]);
+    const { square, total } = album(url, 3);
+    const then = total.prepare("x");
+    const error = await errorOf(false, () => square.batch([1], { then }));
+    assert.ok(error instanceof Unavailable);
+    assert.match(error.message, new RegExp(`is incomplete: ${CAUSE}.*resume`));
+    assert.equal((await square.batch([1], { then, resume: error.batch })).id, "ana|b");
+    assert.equal(requests.at(-2)?.body, requests[0]?.body);
+    assert.equal(requests.at(-1)?.["workpulling-after"], requests[0]?.["workpulling-batch"]);
+  });
+
+  for (const inJob of [false, true]) {
+    test(`the timeout ends a call ${inJob ? "in" : "outside"} a job if the flow keeps refusing ${part}`, async (t) => {
+      const { url, requests } = await slowIntake(t, refusals(2));
+      const { square, total } = album(url);
+      const error = await errorOf(inJob, () => square.batch([1], { then: total.prepare("x"), timeout: 3.5 }));
+      assert.match(String(error), new RegExp(`^Unavailable: .* is incomplete: ${CAUSE}`));
+      assert.equal(requests.length, 2);
+    });
+  }
+}
+
+test("neither slow progress nor a slow iterable is a stall", async (t) => {
+  const trickle = [4, 3, 2, 1, 0].map((waiting) => ok([stored, ...Array<object>(waiting).fill(full)]));
+  const { url, requests, pass } = await slowIntake(t, [ok(Array(5).fill(full)), ...trickle, ok({ id: "b" })]);
+  function* numbers() {
+    yield* [0, 1, 2, 3];
+    pass(60);
+    yield 4;
+  }
+  assert.equal(await errorOf(true, () => album(url).square.batch(numbers())), undefined);
+  assert.deepEqual(
+    requests.map((request) => request["workpulling-fan-out"]),
+    [...Array<string>(6).fill("without-step"), undefined],
+  );
+});
+
+test("the timeout ends the wait for a silent flow or a silent source", async (t) => {
+  const { square } = album((await intake(t, ["hang"])).url);
+  const silent = { [Symbol.asyncIterator]: () => ({ next: () => new Promise<never>(() => undefined) }) };
+  for (const inputs of [[1], silent]) {
+    await assert.rejects(square.batch(inputs, { timeout: 0.1 }), /^Unavailable: batch .* is incomplete/);
+  }
+});
+
+test("a batch that refuses members gets no step", async (t) => {
+  for (const [type, inJob, want] of [
+    ["batch-sealed", true, /^Reject: .*give each call its own name/],
+    ["batch-sealed", false, /^InvalidRequest: .*without resume/],
+    ["batch-cancelled", true, /^Reject: .*was cancelled/],
+    ["batch-cancelled", false, /^JobCancelled/],
+  ] as const) {
+    const problem = { type: `https://workpulling.dev/problems/${type}` };
+    for (const answer of [ok([{ status: 409, problem }]), [409, {}, JSON.stringify(problem)] as Answer]) {
+      const { url, requests } = await intake(t, [answer]);
+      const { square, total } = album(url);
+      assert.match(String(await errorOf(inJob, () => square.batch([1], { then: total.prepare("x") }))), want);
+      assert.equal(requests.length, 1);
+    }
+  }
 });
 
 type Child = Task<number, number>;

@@ -194,7 +194,7 @@ test("a batch is filled, closed and read", async (t) => {
     requests.slice(1).map((request) => request.path.replace("/v1/flows/f/batches/m%C3%A4%2Fy/", "")),
     ["close?create=true", ...[0, 1, 2].map((after) => `results?after=${after}&limit=1000`)],
   );
-  await assert.rejects(client.closeBatch("empty"), { name: "NotFound", message: /upgrade the flow/ });
+  await assert.rejects(client.closeBatch("empty"), { name: "NotFound", problem: "no-such-batch" });
 });
 
 test("a map that is never read warns", async (t) => {

@@ -10,8 +10,8 @@ from typing import Any
 from urllib.parse import quote
 
 from . import _codec
-from ._connection import Request, Steps
-from ._errors import RETRIED_STATUSES, InvalidRequest, error_of
+from ._connection import Request, Response, Steps
+from ._errors import RETRIED_STATUSES, InvalidRequest, WorkpullingError, error_of
 from ._job import DEFAULT_TYPE
 from ._operations import Flow, JobOptions, checked_text, option_headers
 from ._task_codec import TaskCodec
@@ -66,6 +66,7 @@ class BulkSubmission(abc.ABC):
         self._empty = True
         self._refusals = 0
         self._next_send = 0.0
+        self._retry_cause: WorkpullingError | None = None  # why the last request has left jobs unsent
 
     @abc.abstractmethod
     def _event_id(self, number: int, body: bytes) -> str:
@@ -74,6 +75,9 @@ class BulkSubmission(abc.ABC):
     @abc.abstractmethod
     def _on_stored(self, entry: Entry, answer: Mapping[str, Any]) -> None:
         """Takes the intake's answer about a job that it has stored, now or earlier."""
+
+    def _request(self, request: Request) -> Steps[Response]:
+        return self._flow.send(request)
 
     def _take(self, count: int) -> None:
         size, until = 0, time.monotonic() + _CHUNK_SECONDS
@@ -102,7 +106,7 @@ class BulkSubmission(abc.ABC):
         body = b"[" + b",".join(entry.event for entry in chunk) + b"]"
         try:
             answers = (
-                yield from self._flow.send(Request("POST", "jobs", self._headers, body, options=self._options))
+                yield from self._request(Request("POST", "jobs", self._headers, body, options=self._options))
             ).json()
         except InvalidRequest as error:
             if error.problem != "too-large":
@@ -127,6 +131,7 @@ class BulkSubmission(abc.ABC):
         self._unsent = [entry for entry in self._unsent if entry.event]
         if cancellation is not None and self._unsent:  # the caller's own cancel leaves nothing unsent
             raise cancellation
+        self._retry_cause = cause
         if cause is not None:
             self._refusals += 1
             self._next_send = time.monotonic() + self._flow.pause(self._refusals, cause, retry_after)

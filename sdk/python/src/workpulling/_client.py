@@ -11,7 +11,7 @@ from ._fan_out import BatchCounts, count_members
 from ._limits import Duration
 from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
 from ._map import END, BatchRun
-from ._operations import DEFAULT_OUTBOX, Flow, JobOptions, JobStatus, decode_outcome, outcome_of
+from ._operations import DEFAULT_OUTBOX, Flow, JobOptions, JobStatus, close_request, decode_outcome, outcome_of
 from ._outbox import asubmit_in_transaction, submit_in_transaction
 from ._submission import submit
 from ._values import encode_payload
@@ -135,7 +135,7 @@ class Client:
 
     def close_batch(self, name: str) -> None:
         """Says that no more jobs follow, so that the batch completes when its jobs have ended. It can be empty."""
-        self._connection.run(self._flow.close_batch(name))
+        self._connection.run(self._flow.send(close_request(name)))
 
     def batch_results(self, name: str) -> Iterator[tuple[str, Any]]:
         """Yields each job's id with its result or WorkpullingError, in the order of submission. It does not wait.
@@ -287,7 +287,7 @@ class AsyncClient:
         return AsyncBatchHandle(id, self._flow, self._connection)
 
     async def close_batch(self, name: str) -> None:
-        await self._connection.run(self._flow.close_batch(name))
+        await self._connection.run(self._flow.send(close_request(name)))
 
     async def batch_results(self, name: str) -> AsyncIterator[tuple[str, Any]]:
         async for item in self._batch_items(name):

@@ -82,6 +82,9 @@ class AccessDenied(WorkpullingError):
 class Unavailable(WorkpullingError):
     """The flow did not answer or took no jobs for too long. A submitted job may be stored."""
 
+    batch: str | None = None
+    """The name of the batch that a task's batch has left incomplete. Its option resume takes it."""
+
 
 class ConfigurationError(WorkpullingError):
     """The client cannot tell where the flow is, or cannot read its token or CA."""

@@ -4,23 +4,29 @@ import collections
 import contextlib
 import dataclasses
 import hashlib
+import math
 import re
 import time
 import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
+from urllib.parse import quote
 
 from ._bulk import CHUNK_JOBS, BulkSubmission, Entry
 from ._codec import JSON
-from ._connection import Steps
-from ._errors import NotFound, WorkpullingError
+from ._connection import Request, Response, Steps
+from ._errors import Delay, InvalidRequest, Reject, Unavailable, WorkpullingError
 from ._job import Job, running
-from ._operations import Flow, JobOptions, checked_text
-from ._submission import explaining_old_producer, submit_final_step
+from ._operations import Flow, JobOptions, checked_text, close_request, option_headers
 from ._task_codec import TaskCodec
+from ._tracing import trace_headers
 
 FINAL_STEP_PREFIX = "|then|"
 """Precedes the batch's id in the id that the producer gives its final step."""
+
+# A job that waited longer for room could hold the slot that its own members need to make that room.
+_STALL_SECONDS_IN_JOB = 5
+_DELAY_SECONDS = 5
 
 
 @dataclasses.dataclass(frozen=True)
@@ -63,6 +69,8 @@ def fan_out(
     options: JobOptions,
     then: PreparedJob | None,
     name: str | None,
+    resume: str | None,
+    timeout: float | None,
 ) -> Steps[str]:
     """Returns the batch's id."""
     if then is not None and not isinstance(then, PreparedJob):
@@ -71,17 +79,15 @@ def fan_out(
         raise ValueError(f"the final step must be a task of flow {flow.name}; let one submit the job of {then._flow}")
     if name is not None:
         checked_text("name", name)
+    if resume is not None and not (resume and isinstance(resume, str)):
+        raise TypeError("resume takes the name of a batch; pass the batch of the error that the earlier call raised")
 
+    job = running.get()
     prefix = re.sub(r"[^A-Za-z0-9_.]+", "-", name or task.name)[:40]
-    if (job := running.get()) is None:
-        return (yield from _FanOut(flow, task, calls, options, then, f"{prefix}-{uuid.uuid4().hex}").store())
-    batch = f"{prefix}-{_digest_in_job(job, task.name, then, name)}"
-    with _once_in_attempt(job, flow.name, batch, task.name):
-        with contextlib.suppress(NotFound):
-            earlier = yield from flow.batch(batch, "?own=true")
-            if earlier["state"] != "open":  # closing is the last step, so everything is stored
-                return str(earlier["id"])
-        return (yield from _FanOut(flow, task, calls, options, then, batch).store())
+    suffix = uuid.uuid4().hex if job is None else _digest_in_job(job, task.name, then, name)
+    batch = resume or f"{prefix}-{suffix}"
+    with contextlib.nullcontext() if job is None else _once_in_attempt(job, flow.name, batch, task.name):
+        return (yield from _FanOut(flow, task, calls, options, then, batch, timeout).store())
 
 
 def _digest_in_job(job: Job, task: str, then: PreparedJob | None, name: str | None) -> str:
@@ -93,7 +99,7 @@ def _digest_in_job(job: Job, task: str, then: PreparedJob | None, name: str | No
 
 @contextlib.contextmanager
 def _once_in_attempt(job: Job, flow: str, batch: str, task: str) -> Iterator[None]:
-    """Refuses a second use of a name, which would find the batch closed and lose its members."""
+    """Refuses a second use of a name, whose members would pass for repeats if they equal those of the first."""
     use = object()
     if job._fan_outs.setdefault((flow, batch), use) is not use:
         raise ValueError(f"this job has already made this batch of task {task}; give each call another name")
@@ -113,33 +119,88 @@ class _FanOut(BulkSubmission):
         options: JobOptions,
         then: PreparedJob | None,
         batch: str,
+        timeout: float | None,
     ) -> None:
         super().__init__(flow, calls, batch, options, task.name, task)
         self._then = then
         self._seen = collections.Counter[str]()
-        self._headers |= {"Workpulling-Resume": "true", "Workpulling-Cancellations": "0"}
-        if then is not None:  # a producer that knows no final step then refuses the members too
-            self._headers["Workpulling-Fan-Out"] = "true"
+        self._in_job = running.get() is not None
+        self._deadline = None if timeout is None else time.monotonic() + timeout
+        self._give_up_at = math.inf  # the earlier of the deadline and the end of the wait for progress
+        self._headers |= {
+            "Workpulling-Fan-Out": "without-step" if then is None else "true",
+            "Workpulling-Resume": "true",
+            "Workpulling-Cancellations": "0",
+        }
 
     def store(self) -> Steps[str]:
-        """Returns the batch's id. After an error the batch stays open, and has no final step."""
-        with explaining_old_producer(self._flow):
-            while not self._exhausted:
+        """Returns the batch's id. No final step follows an error about a member."""
+        while not self._exhausted:
+            self._take(CHUNK_JOBS)
+            self._note_progress()  # the iterable's time is not the flow's
+            with self._explaining_errors():
                 yield from self._store_chunk()
-        if (then := self._then) is None:
-            return str((yield from self._flow.close_batch(self.batch)).json()["id"])
-        id = yield from submit_final_step(self._flow, (then._body, JSON), then._type, self.batch, then._options)
-        return id.removeprefix(FINAL_STEP_PREFIX)
+        with self._explaining_errors():
+            last = close_request(self.batch) if self._then is None else self._step_request(self._then)
+            answer = (yield from self._request(last)).json()
+        return str(answer["id"]).removeprefix(FINAL_STEP_PREFIX)
 
     def _store_chunk(self) -> Steps[None]:
-        self._take(CHUNK_JOBS)
         self._raise_refusal()
         while self._unsent:
-            if (pause := self._next_send - time.monotonic()) > 0:
-                yield pause
+            if self._retry_cause is not None:
+                now = time.monotonic()
+                if now >= self._give_up_at:
+                    raise self._retry_cause
+                yield max(0, min(self._next_send, self._give_up_at) - now)
             yield from self._send()
             self._raise_refusal()
         self._entries.clear()
+
+    def _step_request(self, step: PreparedJob) -> Request:
+        headers = option_headers(step._options) | trace_headers()
+        headers |= {
+            "Content-Type": JSON,
+            "Idempotency-Key": self._name,
+            "Workpulling-Type": quote(step._type, safe=""),
+            "Workpulling-After": self._name,
+            "Workpulling-Cancellations": "0",
+        }
+        return Request("POST", "jobs", headers, step._body, options=step._options, repeats=True)
+
+    def _request(self, request: Request) -> Steps[Response]:
+        if self._deadline is not None and time.monotonic() >= self._deadline:
+            raise self._retry_cause or Unavailable("the timeout has passed")
+        return self._flow.send(request._replace(deadline=self._deadline), deadline=self._give_up_at)
+
+    def _note_progress(self) -> None:
+        stall_seconds = _STALL_SECONDS_IN_JOB if self._in_job else self._flow.retry_for
+        self._give_up_at = min(time.monotonic() + stall_seconds, self._deadline or math.inf)
+
+    @contextlib.contextmanager
+    def _explaining_errors(self) -> Iterator[None]:
+        """Turns the flow's refusal into the outcome of the calling job, or into an error that has the remedy."""
+        try:
+            yield
+        except Unavailable as error:
+            # A job whose timeout is too short must use up its attempts, instead of being delayed without end.
+            if self._in_job and self._give_up_at != self._deadline:
+                raise Delay(_DELAY_SECONDS, f"batch {self.batch} waits for its flow: {error}") from None
+            message = (
+                f"batch {self.batch} is incomplete: {error}; to continue, repeat the call with that name as resume"
+            )
+            incomplete = Unavailable(message, problem=error.problem)
+            incomplete.batch = self.batch
+            raise incomplete from None
+        except WorkpullingError as error:
+            if error.problem == "batch-sealed":
+                message = f"batch {self.batch} already has its final step, and takes no other members"
+                if self._in_job:
+                    raise Reject(f"{message}; give each call its own name, such as that of its page") from None
+                raise InvalidRequest(f"{message}; submit those without resume", problem=error.problem) from None
+            if error.problem == "batch-cancelled" and self._in_job:
+                raise Reject(f"batch {self.batch} was cancelled; to start again, submit a new job") from None
+            raise
 
     def _raise_refusal(self) -> None:
         for entry in self._entries:
@@ -154,4 +215,4 @@ class _FanOut(BulkSubmission):
         return f"{self.batch}-{digest}-{earlier}"
 
     def _on_stored(self, entry: Entry, answer: Mapping[str, Any]) -> None:
-        """Keeps nothing, because the batch knows its members."""
+        self._note_progress()

@@ -66,6 +66,10 @@ def _batch_path(name: str) -> str:
     return f"batches/{quote(name, safe='')}"
 
 
+def close_request(batch: str) -> Request:
+    return Request("POST", f"{_batch_path(batch)}/close?create=true")
+
+
 def checked_text(name: str, text: str) -> str:
     """Refuses text that a header would change or cannot carry."""
     if not isinstance(text, str) or not text or text != text.strip() or not text.isprintable():
@@ -281,13 +285,6 @@ class Flow:
 
     def batch(self, name: str, query: str = "") -> Steps[Any]:
         return (yield from self.send(Request("GET", _batch_path(name) + query))).json()
-
-    def close_batch(self, name: str) -> Steps[Response]:
-        try:
-            return (yield from self.send(Request("POST", f"{_batch_path(name)}/close?create=true")))
-        except NotFound as error:
-            advice = f"{error}; if the batch is empty, upgrade the flow {self.name}, whose producer cannot close it"
-            raise NotFound(advice, problem=error.problem) from None
 
     def batch_page(self, name: str, after: int, limit: int = PAGE_JOBS) -> Steps[ResultPage]:
         page = (yield from self.send(Request("GET", f"{_batch_path(name)}/results?after={after}&limit={limit}"))).json()

@@ -31,10 +31,6 @@ _FULL_ID_ADVICE = (
 _FEATURE_OF_OPTION = {
     "type": "tasks",
     "batch": "batches",
-    "resume": "a fan-out",
-    "cancellations": "a fan-out",
-    "fan-out": "a final step",
-    "after": "a final step",
     "unique": "unique jobs",
 }
 # A submitter whose clock lags finds the period's first job started. Further ids let its calls still share a job.
@@ -118,18 +114,6 @@ def _check_repeat(flow: Flow, request: Request, key: str, receipt: _Receipt) -> 
     raise IdReused(f"job {key!r} was not replaced, because {cause}; {_UNIQUE_ADVICE}", problem="id-reused", job_id=key)
 
 
-def submit_final_step(flow: Flow, payload: tuple[bytes, str], type: str, batch: str, options: JobOptions) -> Steps[str]:
-    """Stores a job that waits for a batch, which closes that batch. It returns the job's message id."""
-    body, content_type = payload
-    headers = option_headers(options) | {
-        "Content-Type": content_type,
-        "Workpulling-Type": quote(type, safe=""),
-        "Workpulling-After": quote(batch, safe=""),
-        "Workpulling-Cancellations": "0",
-    }
-    return (yield from _store(flow, Request("POST", "jobs", headers, body, options=options), _new_id())).id
-
-
 def _check_unique_options(options: Mapping[str, object]) -> None:
     for name in ("id", "replace", "batch", "expires", "not_before", "coalesce"):
         value = options.get(name)
@@ -145,14 +129,14 @@ def _new_id() -> str:
 
 def _store(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
     request = request._replace(headers={**request.headers, "Idempotency-Key": key, **trace_headers()}, repeats=True)
-    with explaining_old_producer(flow):
+    with _explaining_old_producer(flow):
         response, is_resent = yield from flow.exchange(request, key, request.deadline)
     answer = response.json()
     return _Receipt(answer["id"], answer.get("state", ""), answer.get("new", False), is_resent)
 
 
 @contextlib.contextmanager
-def explaining_old_producer(flow: Flow) -> Iterator[None]:
+def _explaining_old_producer(flow: Flow) -> Iterator[None]:
     """Names the feature and the remedy if the producer refuses a header that it does not know."""
     try:
         yield

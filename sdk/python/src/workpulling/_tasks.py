@@ -164,7 +164,13 @@ class Task(Generic[P, R, Returned]):
 
     @overload
     def batch(
-        self: Callable[[A], object], a: Iterable[A], /, *, then: PreparedJob | None = None, name: str | None = None
+        self: Callable[[A], object],
+        a: Iterable[A],
+        /,
+        *,
+        then: PreparedJob | None = None,
+        name: str | None = None,
+        resume: str | None = None,
     ) -> BatchHandle: ...
     @overload
     def batch(
@@ -175,6 +181,7 @@ class Task(Generic[P, R, Returned]):
         *,
         then: PreparedJob | None = None,
         name: str | None = None,
+        resume: str | None = None,
     ) -> BatchHandle: ...
     @overload
     def batch(
@@ -186,25 +193,41 @@ class Task(Generic[P, R, Returned]):
         *more: Iterable[object],
         then: PreparedJob | None = None,
         name: str | None = None,
+        resume: str | None = None,
     ) -> BatchHandle: ...
     def batch(
-        self, /, *iterables: Iterable[object], then: PreparedJob | None = None, name: str | None = None
+        self,
+        /,
+        *iterables: Iterable[object],
+        then: PreparedJob | None = None,
+        name: str | None = None,
+        resume: str | None = None,
     ) -> BatchHandle:
         """Submits a job for each item, as map does, and returns once all are stored. It does not wait for them.
 
-        then is the final step, from another task's prepare. It starts when no member is unfinished or a dead letter.
+        then is the final step, from another task's prepare. It starts when every member has succeeded.
 
         If a later attempt of a job repeats the call, that adds nothing. Outside a job, each call makes a new batch.
         name begins the batch's name, and tells apart the calls of one job that have the same task and then.
 
         It raises InvalidRequest at the first item that cannot be stored. Earlier ones can run, but then does not.
+
+        If the flow takes nothing, it raises Delay after five seconds in a job, and elsewhere Unavailable after
+        retry_for. At the timeout of options, it raises Unavailable too. To continue without running a member twice,
+        repeat the call with that error's batch as resume.
         """
         client = self._app.client
-        return client.batch(client._connection.run(self._fan_out(client, iterables, then, name)))
+        return client.batch(client._connection.run(self._fan_out(client, iterables, then, name, resume)))
 
     @overload
     async def abatch(
-        self: Callable[[A], object], a: Iterable[A], /, *, then: PreparedJob | None = None, name: str | None = None
+        self: Callable[[A], object],
+        a: Iterable[A],
+        /,
+        *,
+        then: PreparedJob | None = None,
+        name: str | None = None,
+        resume: str | None = None,
     ) -> AsyncBatchHandle: ...
     @overload
     async def abatch(
@@ -215,6 +238,7 @@ class Task(Generic[P, R, Returned]):
         *,
         then: PreparedJob | None = None,
         name: str | None = None,
+        resume: str | None = None,
     ) -> AsyncBatchHandle: ...
     @overload
     async def abatch(
@@ -226,13 +250,19 @@ class Task(Generic[P, R, Returned]):
         *more: Iterable[object],
         then: PreparedJob | None = None,
         name: str | None = None,
+        resume: str | None = None,
     ) -> AsyncBatchHandle: ...
     async def abatch(
-        self, /, *iterables: Iterable[object], then: PreparedJob | None = None, name: str | None = None
+        self,
+        /,
+        *iterables: Iterable[object],
+        then: PreparedJob | None = None,
+        name: str | None = None,
+        resume: str | None = None,
     ) -> AsyncBatchHandle:
         """Is batch for asyncio."""
         client = self._app.async_client
-        return client.batch(await client._connection.run(self._fan_out(client, iterables, then, name)))
+        return client.batch(await client._connection.run(self._fan_out(client, iterables, then, name, resume)))
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> PreparedJob:
         """Returns a call to pass to batch as then. It submits nothing, and takes only the options key and priority."""
@@ -271,11 +301,12 @@ class Task(Generic[P, R, Returned]):
         iterables: tuple[Iterable[object], ...],
         then: PreparedJob | None,
         name: str | None,
+        resume: str | None,
     ) -> Steps[str]:
         calls = self._calls("batch", iterables)
-        refused = {"id", "timeout", "coalesce", "unique", "transaction", "batch", "replace"}
-        options = self._options_for("batch", refused)
-        return fan_out(client._flow, self._codec, calls, options, then, name)
+        options = self._options_for("batch", refused={"id", "coalesce", "unique", "transaction", "batch", "replace"})
+        timeout = options.pop("timeout", None)
+        return fan_out(client._flow, self._codec, calls, options, then, name, resume, timeout)
 
     def _calls(self, method: str, iterables: tuple[Iterable[object], ...]) -> Iterable[tuple[object, ...]]:
         if not iterables or any(isinstance(iterable, str | bytes | dict) for iterable in iterables):

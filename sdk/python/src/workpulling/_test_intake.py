@@ -44,9 +44,9 @@ class StoredJob:
 
     @property
     def is_blocked(self) -> bool:
-        """It is a final step that has not started, and a member is unfinished or a dead letter."""
+        """It is a final step that has not started, and a member has not succeeded."""
         is_untried = self.waits and self.answer is None
-        return is_untried and any(job.state in ("stored", "dead-lettered") for job in self.members.values())
+        return is_untried and any(job.state != "confirmed" for job in self.members.values())
 
     @property
     def waits(self) -> bool:
@@ -162,6 +162,12 @@ class MemoryIntake:
                 if is_untried and other.call == job.call:
                     return _ok({"id": other.id, "new": True})
             job.id = uuid.uuid4().hex
+        batch = unquote(job.headers.get("Workpulling-Batch", ""))
+        member = self._batches.get(batch, {}).get(job.id)
+        if member and "Workpulling-Fan-Out" in job.headers:
+            return _repeat(member)
+        if not member and FINAL_STEP_PREFIX + batch in self._jobs:
+            return _problem(409, "batch-sealed", f"the batch {batch} already has its final step")
         if followed := unquote(job.headers.get("Workpulling-After", "")):
             self._close(followed)
             job.id = FINAL_STEP_PREFIX + followed
@@ -170,11 +176,13 @@ class MemoryIntake:
             if not job.options.get("replace") or earlier.running or earlier.state == "confirmed":
                 if (earlier.type, earlier.body) != (job.type, job.body):
                     return _problem(422, "id-reused", f"the id {job.id} is known with another payload")
-                return _ok({"id": job.id, "new": False, "state": earlier.state})
+                return _repeat(earlier)
             _cancel(earlier)
         self._jobs[job.id] = job
-        if batch := job.headers.get("Workpulling-Batch"):
-            self._batches[unquote(batch)][job.id] = job
+        if batch:
+            self._batches[batch][job.id] = job
+        if batch and not member:
+            self._closed.discard(batch)
         self._on_stored(job)
         return _ok({"id": job.id, "new": True})
 
@@ -186,6 +194,10 @@ def _parts(request: Request) -> list[str]:
 def _matches(job: StoredJob, query: Mapping[str, str]) -> bool:
     accepted = {"state": (job.state, job.phase), "type": (job.type,), "key": (job.status()["key"],)}
     return all(query[name] in values for name, values in accepted.items() if name in query)
+
+
+def _repeat(earlier: StoredJob) -> httpx.Response:
+    return _ok({"id": earlier.id, "new": False, "state": earlier.state})
 
 
 def _cancel(job: StoredJob) -> httpx.Response:

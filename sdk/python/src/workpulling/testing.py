@@ -268,8 +268,11 @@ class _Session:
         members = list(final_step._stored.members.values())
         for member in members:
             await self._wait(self._jobs[member], runner)
-        if failed := [member.id for member in members if member.state == "dead-lettered"]:
-            message = f"the captured final step {final_step.id} waits for the failed job {failed[0]}; run that again"
+        if holder := next((member for member in members if member.state not in ("stored", "confirmed")), None):
+            message = (
+                f"the captured final step {final_step.id} is held by the member {holder.id}, which is {holder.state}; "
+                "replace that or run it again, or call the step's own run"
+            )
             raise NotFinished(message, problem="not-finished", job_id=final_step.id)
 
     def _claim(self, job: CapturedJob) -> bool:
