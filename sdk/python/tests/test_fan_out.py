@@ -115,6 +115,19 @@ def test_a_cancelled_member_holds_the_final_step_until_its_own_run():
         assert "JobCancelled" in str(jobs.submitted[2].run().error)
 
 
+@pytest.mark.parametrize("eager", [False, True])
+def test_a_replaced_member_releases_the_final_step(eager):
+    with capture(app, eager=eager, raise_errors=False) as jobs:
+        batch = square.batch([-1, 2], then=total.prepare())
+        jobs.run()
+        square.options(id=jobs.submitted[0].id, replace=True).submit(3)
+        if not eager:
+            jobs.run()
+        assert jobs.submitted[2].outcome.result == 13
+        square.batch([-1, 2], then=total.prepare(), resume=batch.id)
+        assert len(jobs.submitted) == 4
+
+
 @pytest.fixture
 def in_job():
     headers = {"ce-workpullingmessageid": "ana%7C1", "ce-workpullingsequence": "7", "x-workpulling-flow": "shop"}

@@ -1,5 +1,6 @@
 """A single submission leads to a run or raises."""
 
+import contextlib
 import json
 import socket
 import time
@@ -7,7 +8,7 @@ import time
 import pytest
 from test_client import intake
 
-from workpulling import App, Client, Delay, IdReused, current_job
+from workpulling import AccessDenied, App, Client, Delay, IdReused, NotFound, current_job
 from workpulling.testing import capture, run_job
 
 
@@ -121,3 +122,35 @@ def test_a_job_that_has_run_before_goes_on():
         assert [jobs.submitted[0].run().state for _ in range(2)] == ["delayed", "confirmed"]
         assert isinstance(run_job(parent, {}, checkpoint=1).error, IdReused)
         assert run_job(parent, {}, checkpoint=1, attempt=2).state == "confirmed"
+
+
+def found(id, sequence):
+    return 200, {}, json.dumps({"id": id, "state": "stored", "sequence": sequence})
+
+
+CREATED = 201, {}, json.dumps({"id": "a", "new": True})
+MISSING, FORBIDDEN, GONE = problem(404, "not-found"), problem(403, "forbidden"), problem(409, "already-finished")
+
+
+@pytest.mark.parametrize(
+    ("id", "answers", "headers", "error"),
+    [
+        ("|ana|1", [found("|ana|1", 7), CREATED], ["7,%7Cana%7C1"], None),
+        ("crm|1", [found("crm|1", 7), CREATED], ["7,crm%7C1"], None),
+        ("a|1", [found("a|1", 7), GONE, found("a|1", 7)], ["7,a%7C1"], IdReused),
+        ("a|1", [found("a|1", 7), None, GONE, found("a|1", 8)], ["7,a%7C1"] * 2, None),  # the first answer is lost
+        ("|ana|1", [MISSING], [], NotFound),
+        ("batches/b|1", [MISSING], [], NotFound),
+        ("|bo|1", [FORBIDDEN], [], AccessDenied),
+        # The id is the caller's own.
+        ("1", [CREATED], [None], None),
+        ("crm|1", [found("|ana|crm|1", 7), CREATED], [None], None),
+        ("crm|1", [MISSING, CREATED], [None], None),
+        ("crm|1", [FORBIDDEN, CREATED], [None], None),
+    ],
+)
+def test_replace_tells_a_full_id_from_an_own_one(id, answers, headers, error):
+    with intake(*answers) as server, pytest.raises(error) if error else contextlib.nullcontext():
+        Client("f", url=server.url).submit(1, id=id, replace=True)
+    submissions = [request for request in server.requests if "idempotency-key" in request]
+    assert ([request["workpulling-replace-job"] for request in submissions], server.answers) == (headers, [])

@@ -18,6 +18,7 @@ from workpulling import (
     BatchCounts,
     Client,
     IdReused,
+    InvalidRequest,
     JobCancelled,
     JobFailed,
     NotFinished,
@@ -147,21 +148,37 @@ def test_a_replacement_after_the_success_points_to_unique(also_captured):
 
 
 @pytest.mark.parametrize("in_batch", [False, True])
-def test_a_replacement_under_a_full_id_warns_of_the_separate_job(caplog, in_batch):
-    client, key = Client("shop"), f"full-id-{in_batch}"
+def test_a_replacement_under_a_full_id_replaces_that_job(also_captured, in_batch):
+    key = f"full-id-{in_batch}"
     later = read.options(key=key, delay=3600)
-    if in_batch:
-        later.batch(["a"])
-    else:
+    batch = later.batch(["a"], then=bind.prepare("title")) if in_batch else None
+    if batch is None:
         later.submit("a")
-    [first] = client.jobs(key=key)
-    options = {"type": "read", "key": key, "delay": 3600, "replace": True}
+    [first] = app.client.jobs(key=key)
+    correction = read.options(id=first.id, replace=True)
+    if batch is not None:
+        with pytest.raises(InvalidRequest, match="keeps its batch"):
+            correction.options(batch="other").submit("b")
+    handle = correction.submit("b")
+    assert (handle.id, handle.result(TIMEOUT)) == (first.id, "B")
+    if batch is not None:
+        assert bind.job(final_step_of(batch)).result(TIMEOUT) == ["title", "B"]
+    with pytest.raises(IdReused):
+        correction.submit("c")
 
-    own = client.submit({"page": "b"}, id=f"tenant|{key}", **options)
-    assert "separate job" not in caplog.text
-    separate = client.submit({"page": "b"}, id=first.id, **options)
-    assert f"stored the separate job {separate.id!r}" in caplog.text
-    assert [handle.cancel() for handle in (client.job(first.id), own, separate)] == [True] * 3
+
+def test_a_replaced_final_step_follows_the_same_batch(also_captured):
+    batch = read.batch(["a"], then=fail.prepare())
+    assert fail.job(final_step_of(batch)).wait(TIMEOUT).state == "dead-lettered"
+    assert bind.options(id=final_step_of(batch), replace=True).submit("title").result(TIMEOUT) == ["title", "A"]
+
+
+def test_only_an_id_that_looks_full_needs_a_job_to_replace(also_captured):
+    with pytest.raises(NotFound, match="is a full id"):
+        read.options(id="|local|unknown", replace=True).submit("a")
+    own = read.options(id="tenant|17", replace=True)
+    first = own.options(delay=3600).submit("a")
+    assert (own.submit("b"), first.result(TIMEOUT)) == (first, "B")
 
 
 def test_calls_share_a_job_only_until_it_starts(also_captured, monkeypatch):

@@ -1,6 +1,6 @@
 // Submits the jobs of a batch in bulk, for map and batch.
 
-import type { Content } from "./codec.js";
+import { type Content, encodeEvent } from "./codec.js";
 import type { Request, Response } from "./connection.js";
 import * as errors from "./errors.js";
 import { type Flow, type JobOptions, jsonOf, now, optionHeaders, sleep } from "./flow.js";
@@ -138,14 +138,9 @@ export class BulkSubmitter {
       entry.outcome = new errors.InvalidRequest(`payload ${number}: ${content.message}`);
       return entry;
     }
-    entry.event = JSON.stringify({
-      specversion: "1.0",
-      type: this.#format.type,
-      source: `batches/${this.#name}`,
-      id: this.#format.eventId?.(content) ?? number,
-      datacontenttype: this.#options.contentType ?? content.contentType,
-      data_base64: content.body.toString("base64"),
-    });
+    const id = this.#format.eventId?.(content) ?? number;
+    const contentType = this.#options.contentType ?? content.contentType;
+    entry.event = encodeEvent(this.#format.type, `batches/${this.#name}`, id, { body: content.body, contentType });
     this.unsent.push(entry);
     return entry;
   }

@@ -42,6 +42,7 @@ import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.j
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import { checkTransaction, insertRow, isOutboxJob, jobIdOf, rowOf, type Transaction } from "./outbox.js";
+import { replaceJob, UNIQUE_ADVICE } from "./replace.js";
 import { describeEndedJob, type JobStatus, repeatsFailedJob, statusOf } from "./status.js";
 
 export interface ClientOptions extends Location {
@@ -65,8 +66,6 @@ export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "unique", "coalesce", .
 const NOT_WITH_UNIQUE = ["id", "replace", "batch", "expires", "notBefore", "coalesce"] as const;
 
 const OUTBOX_WARNING_SECONDS = 10;
-const UNIQUE_ADVICE =
-  "to run a task after the last of several changes, use the option unique instead of id and replace";
 
 const isUnknownJob = (error: unknown): error is NotFound => error instanceof NotFound && error.problem === "not-found";
 const notArrived = (id: string): string =>
@@ -257,14 +256,10 @@ async function store(
   const request = { method: "POST", path: "jobs", headers, body, options };
   const sending = { jobId: id, signal, deadline, abortAt: deadline };
   let isRepeatExpected = batch !== undefined || callerHasRunBefore();
-  const response = await flow
-    .send(request, { ...sending, onResend: () => (isRepeatExpected = true) })
-    .catch((error: unknown) => {
-      if (!replace || !(error instanceof IdReused)) throw error;
-      throw new IdReused(`${error.message}; ${UNIQUE_ADVICE}`, error);
-    });
-  const receipt = jsonOf(response) as Receipt;
-  if (receipt.new && replace) flow.warnIfFullId(id, receipt);
+  const storing = { ...sending, onResend: () => (isRepeatExpected = true) };
+  const receipt = replace
+    ? await replaceJob(flow, id, request, storing)
+    : (jsonOf(await flow.send(request, storing)) as Receipt);
   const isCallersId = id === options.id;
   if (receipt.new || !isCallersId) return receipt;
   if (!isRepeatExpected) await checkRepeat(flow, id, receipt, replace, sending);
@@ -291,7 +286,7 @@ async function checkRepeat(
   if (!replace) return;
   let cause = "it has ended";
   if (receipt.state === "stored") {
-    const { state, worker } = statusOf(jsonOf(await flow.send({ method: "GET", path: jobPath(receipt.id) }, sending)));
+    const { state, worker } = await flow.lookUp(receipt.id, sending);
     if (state === "stored" && !worker) return; // an equal job that waits needs no replacement
     if (state === "stored") cause = "a worker has it";
   }

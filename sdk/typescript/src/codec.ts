@@ -11,6 +11,12 @@ export interface Content {
   contentType: string;
 }
 
+/** Returns a CloudEvent in the structured form. */
+export function encodeEvent(type: string, source: string, id: string, { body, contentType }: Content): string {
+  const data = body.toString("base64");
+  return JSON.stringify({ specversion: "1.0", type, source, id, datacontenttype: contentType, data_base64: data });
+}
+
 /** The part of https://standardschema.dev that a worker uses. Zod, Valibot and ArkType implement it. */
 export interface StandardSchema<Output = unknown> {
   readonly "~standard": {

@@ -24,7 +24,7 @@ import {
   type WorkpullingError,
 } from "./errors.js";
 import { checkOptions } from "./options.js";
-import { describeEndedJob } from "./status.js";
+import { describeEndedJob, type JobStatus, statusOf } from "./status.js";
 import { WarningLog } from "./warning.js";
 
 export interface CallOptions {
@@ -62,6 +62,7 @@ export interface SubmitOptions extends JobOptions {
    * A repeat of the id by your account stores no second job. The default is a new one.
    *
    * The call throws IdReused if the id is that of a cancelled or failed job, or if replace finds a job that has started.
+   * With replace, it can be a full id, as handles and lists show it. A member of a batch then stays in its batch.
    */
   id?: string;
   /** The name of a batch that the job joins. Call closeBatch after the last job. */
@@ -118,12 +119,6 @@ const FIRST_POLL_SECONDS = 5;
 const MAX_LONG_POLLS = 100;
 const LOOK_UPS_PER_SECOND = 250;
 const WARNING_SECONDS = 10;
-const REPLACE_WARNING_SECONDS = 60;
-// The start of the full id of a job that an SDK has submitted, by itself or as a member of a batch.
-const FULL_ID = /^(\|[^|]+|batches\/[^|]+)\|./;
-const FULL_ID_ADVICE =
-  "leave out the account, as in 17 for |local|17, " +
-  "or correct a member of a batch with Edit and submit again in the console";
 // A token that has just rotated, or a pod that has just started, is accepted a moment later.
 const UNAUTHORIZED_RETRIES = 4;
 // With any other problem, the intake says that it has changed nothing. A proxy's answer has none.
@@ -203,7 +198,6 @@ export class Flow {
   readonly jobWarnings: WarningLog;
   readonly #connection: Connection;
   #nextWarning = 0;
-  #nextReplaceWarning = 0;
   readonly #warnedBatches = new Set<string>();
   #longPolls = 0;
   #pausing = 0;
@@ -220,14 +214,6 @@ export class Flow {
 
   get standIn(): StandIn | undefined {
     return this.#connection.standIn;
-  }
-
-  /** Takes the id of a replacement that was stored. */
-  warnIfFullId(id: string, receipt: Receipt): void {
-    if (!FULL_ID.test(id) || now() < this.#nextReplaceWarning) return;
-    this.#nextReplaceWarning = now() + REPLACE_WARNING_SECONDS;
-    const text = `replace got a full id, and stored the separate job ${JSON.stringify(receipt.id)}; ${FULL_ID_ADVICE}`;
-    console.warn("workpulling: flow %s: %s", this.name, text);
   }
 
   get forbidsWait(): boolean {
@@ -310,6 +296,10 @@ export class Flow {
     const feature = unknown && FEATURES[unknown];
     if (!feature || !(error instanceof InvalidRequest)) return error;
     return new InvalidRequest(`the producer of flow ${this.name} is too old for ${feature}; upgrade the flow`, error);
+  }
+
+  async lookUp(id: string, options: SendOptions): Promise<JobStatus> {
+    return statusOf(jsonOf(await this.send({ method: "GET", path: jobPath(id) }, options)));
   }
 
   /** Waits for a job's end until the deadline, but for one long poll at most. */

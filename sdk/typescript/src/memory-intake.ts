@@ -15,6 +15,7 @@ type CloudEvent = Record<"source" | "id" | "type" | "datacontenttype" | "data_ba
 export interface StoredJob extends Submission {
   /** The answer to a look-up. */
   status: Pick<JobStatus, "id" | "state" | "phase" | "attempts" | "type" | "key" | "storedAt" | "endedAt"> & {
+    sequence: number;
     reason?: string;
     history?: object[];
     progress?: object;
@@ -42,11 +43,18 @@ interface Receipt {
   problem?: object;
 }
 
+let sequences = 0;
+
 const json = (value: object, status = 200): Response => ({ ...encode(value), status, retryAfter: 0 });
 const problem = (status: number, type: string, detail: string): Response => json({ type, detail }, status);
 const decoded = (header?: string): string | undefined => header && decodeURIComponent(header);
 const hasStart = ({ headers }: Submission): boolean =>
   "workpulling-delay" in headers || "workpulling-not-before" in headers;
+
+function submissionOf(event: CloudEvent): Omit<Submission, "headers"> {
+  const body = Buffer.from(event.data_base64, "base64");
+  return { id: `${event.source}|${event.id}`, type: event.type, body, contentType: event.datacontenttype };
+}
 
 function isRepeat(a: Submission, b: Submission): boolean {
   const sameOptions = ["workpulling-key", "workpulling-priority"].every((name) => a.headers[name] === b.headers[name]);
@@ -123,19 +131,26 @@ export class MemoryIntake {
 
   #submit({ headers = {}, body = Buffer.alloc(0), options }: Request): Response {
     const { "idempotency-key": key, "content-type": contentType = "" } = headers;
-    if (key !== undefined) {
-      const after = decoded(headers["workpulling-after"]);
-      if (after) this.#createBatch(after).closed = true;
-      const id = after ? FINAL_STEP_PREFIX + after : Buffer.from(key, "latin1").toString();
-      const type = decoded(headers["workpulling-type"]) ?? DEFAULT_TYPE;
-      const receipt = this.#store({ id, type, contentType, body: Buffer.from(body), headers, options });
-      return json(receipt.problem ?? receipt, receipt.status);
+    if (key === undefined) {
+      const events = JSON.parse(body.toString()) as CloudEvent[];
+      return json(events.map((event) => this.#store({ ...submissionOf(event), headers, options })));
     }
-    const receipts = (JSON.parse(body.toString()) as CloudEvent[]).map((event) => {
-      const content = { body: Buffer.from(event.data_base64, "base64"), contentType: event.datacontenttype };
-      return this.#store({ ...content, id: `${event.source}|${event.id}`, type: event.type, headers, options });
-    });
-    return json(receipts);
+    const after = decoded(headers["workpulling-after"]);
+    if (after) this.#createBatch(after).closed = true;
+    const id = after ? FINAL_STEP_PREFIX + after : Buffer.from(key, "latin1").toString();
+    const type = decoded(headers["workpulling-type"]) ?? DEFAULT_TYPE;
+    const receipt = headers["workpulling-replace-job"]
+      ? this.#replaceByFullId({ ...submissionOf(JSON.parse(body.toString()) as CloudEvent), id, headers, options })
+      : this.#store({ id, type, contentType, body: Buffer.from(body), headers, options });
+    return json(receipt.problem ?? receipt, receipt.status);
+  }
+
+  #replaceByFullId(submission: Submission): Receipt {
+    const { id, headers } = submission;
+    const earlier = this.#jobs.get(id);
+    if (earlier?.status.state === "confirmed") return { id, status: 409, problem: { type: "already-finished" } };
+    const after = earlier?.headers["workpulling-after"];
+    return this.#store({ ...submission, headers: { ...headers, "workpulling-after": after } });
   }
 
   #store(submission: Submission): Receipt {
@@ -180,7 +195,16 @@ export class MemoryIntake {
     const key = decoded(headers["workpulling-key"]);
     const after = decoded(headers["workpulling-after"]);
     const phase = after || hasStart(submission) ? "scheduled" : "runnable";
-    const status = { id, type, key, state: "stored", phase, attempts: 0, storedAt: new Date() } as const;
+    const status = {
+      id,
+      type,
+      key,
+      state: "stored",
+      phase,
+      attempts: 0,
+      sequence: ++sequences,
+      storedAt: new Date(),
+    } as const;
     const job: StoredJob = { ...submission, status, batch };
     if (after) job.members = () => this.#jobsOf(this.#createBatch(after).ids);
     this.#jobs.delete(id); // a replacement is listed last

@@ -114,7 +114,6 @@ class RecordedJob implements CapturedJob {
   readonly #recorder: Recorder;
   readonly #stored: StoredJob;
   readonly #depth = (runningAttempt()?.depth ?? 0) + 1;
-  readonly #sequence: number;
   #nextAttempt = 1;
   #attempt?: RecordedAttempt;
   #running?: Promise<CapturedOutcome>;
@@ -130,7 +129,6 @@ class RecordedJob implements CapturedJob {
     this.options = Object.fromEntries(Object.entries(stored.options ?? {}).filter(([, value]) => value !== undefined));
     this.#recorder = recorder;
     this.#stored = stored;
-    this.#sequence = recorder.submitted.length + 1;
   }
 
   get runnable(): boolean {
@@ -144,16 +142,14 @@ class RecordedJob implements CapturedJob {
 
   async run(): Promise<CapturedOutcome> {
     const outcome = await this.attempt();
-    await this.#recorder.runEagerly([...this.children, ...this.#unstartedFinalStep], false);
+    await this.#recorder.runEagerly([...this.children, ...this.unstartedFinalStep], false);
     return outcome;
   }
 
-  get #unstartedFinalStep(): RecordedJob[] {
-    const batch = this.#stored.headers["workpulling-batch"];
+  get unstartedFinalStep(): RecordedJob[] {
+    const { batch } = this.#stored;
     if (batch === undefined) return [];
-    return this.#recorder
-      .find(this.flow, [FINAL_STEP_PREFIX + decodeURIComponent(batch)])
-      .filter((job) => !job.outcome);
+    return this.#recorder.find(this.flow, [FINAL_STEP_PREFIX + batch]).filter((job) => !job.outcome);
   }
 
   /** Runs the job for a client that waits for its end. */
@@ -209,7 +205,7 @@ class RecordedJob implements CapturedJob {
     const checkpoint = this.outcome?.checkpoint;
     const options = { id, type, flow: this.flow, key: status.key, attempt: this.#nextAttempt, checkpoint, cancelled };
     const headers = Object.entries(stored.headers).filter(([name]) => DELIVERED_HEADERS.includes(name));
-    headers.push(["ce-workpullingsequence", String(this.#sequence)]);
+    headers.push(["ce-workpullingsequence", String(status.sequence)]);
     if (this.outcome) headers.push(["ce-workpullingredelivered", "true"]);
     if (stored.members) headers.push(["ce-workpullingafter", stored.headers["workpulling-after"]]);
     const attempt = new RecordedAttempt(this.#recorder, stored, options, Object.fromEntries(headers));
@@ -291,6 +287,9 @@ export class Recorder implements StandIn {
         const hasFailed = STATES[outcome.state] === "dead-lettered" || outcome.error instanceof UnknownTask;
         if (throwErrors && outcome.error && hasFailed) throw outcome.error;
         outcomes.push(outcome);
+        for (const step of job.unstartedFinalStep) queue.add(step);
+      } else {
+        queue.delete(job); // a final step gets another turn after a member that was replaced
       }
       for (const child of job.children) queue.add(child);
     }

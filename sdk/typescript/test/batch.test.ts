@@ -306,6 +306,23 @@ test("a batch that refuses members gets no step", async (t) => {
   }
 });
 
+for (const eager of [false, true]) {
+  test(`a member that is replaced by its full id releases the step of ${eager ? "an eager" : "a"} capture`, async () => {
+    const { app, square, total, totals } = album();
+    using jobs = capture(app, { eager, throwErrors: false });
+    const batch = await square.batch([-1, 2], { then: total.prepare("x") });
+    await jobs.run();
+    const id = jobs.submitted[0]?.id;
+    await assert.rejects(square.submit(3, { id, replace: true, batch: "other" }), /keeps its batch/);
+    assert.equal((await square.submit(3, { id, replace: true })).id, id);
+    if (!eager) await jobs.run();
+    assert.deepEqual(totals, [[9, 4]]);
+    await assert.rejects(square.submit(3, { id, replace: true }), /^IdReused: .* it has ended/);
+    await square.batch([-1, 2], { then: total.prepare("x"), resume: batch.id });
+    assert.equal(jobs.submitted.length, 4);
+  });
+}
+
 type Child = Task<number, number>;
 const waits: Record<string, (child: Child) => Promise<unknown>> = {
   result: async (child) => (await child.submit(2)).result(),

@@ -5,7 +5,7 @@ import { Connection, type Request } from "../src/connection.js";
 import { Flow } from "../src/flow.js";
 import { App, Client, Delay } from "../src/index.js";
 import { capture } from "../src/testing.js";
-import { type Answer, intake, picker, recordWarnings } from "./support.js";
+import { type Answer, intake, picker } from "./support.js";
 
 const repeat: Answer = [200, {}, '{"id": "old", "new": false}'];
 const stored: Answer = [201, {}, '{"id": "new", "new": true}'];
@@ -123,19 +123,3 @@ test("in a capture, equal calls share a job until it has run", async (t) => {
   }
   assert.equal(jobs.submitted.length, 6 + 3 * variants.length);
 });
-
-for (const [id, warns] of [
-  ["|local|17", true],
-  ["batches/a-1|a-1-0", true],
-  ["tenant|17", false],
-] as const) {
-  test(`a replace under the id ${id} ${warns ? "warns" : "does not warn"} of a separate job`, async (t) => {
-    const logged = recordWarnings(t);
-    const app = new App("f");
-    const task = app.task("a", (number: number) => number);
-    using jobs = capture(app);
-    const handle = await task.submit(1, { id, replace: true });
-    assert.equal(jobs.submitted.length, 1);
-    assert.equal(logged().join().includes(`stored the separate job "${handle.id}"`), warns);
-  });
-}

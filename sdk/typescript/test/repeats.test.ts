@@ -106,3 +106,35 @@ test("a map that repeats dead jobs warns once", async (t) => {
   }
   assert.match(warnings().join(), /replace: true \(3\)/);
 });
+
+const found = (id: string, sequence: number): Answer => [200, {}, JSON.stringify({ id, state: "stored", sequence })];
+const created: Answer = [201, {}, '{"id": "a", "new": true}'];
+const [missing, forbidden, gone] = [
+  problem(404, "not-found"),
+  problem(403, "forbidden"),
+  problem(409, "already-finished"),
+];
+
+// header is that of the last submission, which is "own" if it has none, and undefined if nothing was submitted.
+const replacements: [name: string, id: string, answers: Answer[], header?: string, error?: RegExp][] = [
+  ["a full id", "|ana|1", [found("|ana|1", 7), created], "7,%7Cana%7C1"],
+  ["an event's full id", "crm|1", [found("crm|1", 7), created], "7,crm%7C1"],
+  ["an own id", "1", [created], "own"],
+  ["an own id with a separator", "crm|1", [found("|ana|crm|1", 7), created], "own"],
+  ["a new own id with a separator", "crm|1", [missing, created], "own"],
+  ["an own id without the verb get", "crm|1", [forbidden, created], "own"],
+  ["an unknown full id", "|ana|1", [missing], undefined, /^NotFound: .* is a full id/],
+  ["an unknown member", "batches/b|1", [missing], undefined, /^NotFound: .* is a full id/],
+  ["a hidden full id", "|bo|1", [forbidden], undefined, /^AccessDenied: .* is a full id/],
+  ["a success", "a|1", [found("a|1", 7), gone, found("a|1", 7)], "7,a%7C1", /^IdReused: .* it has ended/],
+  ["a full id after a lost answer", "a|1", [found("a|1", 7), "close", gone, found("a|1", 8)], "7,a%7C1"],
+];
+for (const [name, id, answers, header, error] of replacements) {
+  test(`replace with ${name}`, async (t) => {
+    const { url, requests } = await intake(t, [...answers]);
+    const call = new Client("f", { url }).submit(1, { id, replace: true });
+    await (error ? assert.rejects(call, error) : call);
+    const last = requests.filter(({ path }) => path.endsWith("/jobs")).at(-1);
+    assert.deepEqual([last && (last["workpulling-replace-job"] ?? "own"), requests.length], [header, answers.length]);
+  });
+}

@@ -1,7 +1,6 @@
 """Sends the jobs of a batch, many in each request."""
 
 import abc
-import base64
 import collections
 import dataclasses
 import time
@@ -90,9 +89,8 @@ class BulkSubmission(abc.ABC):
             except (TypeError, ValueError) as error:
                 entry.outcome = InvalidRequest(f"payload {number}: {error}")
             else:
-                event = {"specversion": "1.0", "type": self._type, "source": f"batches/{self._name}"}
-                event |= {"id": self._event_id(number, body), "datacontenttype": self._content_type or content_type}
-                entry.event = _codec.to_json(event | {"data_base64": base64.b64encode(body).decode()})
+                source, id = f"batches/{self._name}", self._event_id(number, body)
+                entry.event = _codec.encode_event(self._type, source, id, body, self._content_type or content_type)
                 self._unsent.append(entry)
             count, size = count - 1, size + len(entry.event)
             if count == 0 or size >= _CHUNK_BYTES or time.monotonic() >= until:

@@ -81,6 +81,7 @@ class Client:
         """Returns once the job is stored. Repeating the call with the same id stores no second job.
 
         It raises IdReused if the id is that of a cancelled or failed job, or if replace finds a job that has started.
+        With replace, id can be a full id, as handles and lists show it. A member of a batch then stays in its batch.
 
         type is the name of the job's task. The job joins the batch with the name in batch.
         After timeout seconds, the call raises Unavailable.

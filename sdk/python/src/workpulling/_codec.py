@@ -1,5 +1,6 @@
 """Converts payloads, results and checkpoints between values and bytes."""
 
+import base64
 import dataclasses
 import datetime
 import decimal
@@ -73,6 +74,12 @@ _encoder = json_encoder(plain)
 def to_json(value: object, encoder: json.JSONEncoder = _encoder) -> bytes:
     # backslashreplace writes a lone surrogate, as in a file name that is not UTF-8, as JSON's own escape.
     return encoder.encode(value).encode(errors="backslashreplace")
+
+
+def encode_event(type: str, source: str, id: str, body: bytes, content_type: str) -> bytes:
+    """Returns a CloudEvent in the structured form."""
+    event = {"specversion": "1.0", "type": type, "source": source, "id": id, "datacontenttype": content_type}
+    return to_json(event | {"data_base64": base64.b64encode(body).decode()})
 
 
 def encode(value: object, encoder: json.JSONEncoder = _encoder) -> tuple[bytes, str]:

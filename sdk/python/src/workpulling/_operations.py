@@ -216,7 +216,6 @@ class Flow:
         self.name = name
         self.outbox = outbox
         self.retry_for = retry_for
-        self.next_replace_warning = 0.0
         self.ended_jobs = EndedJobLog(name)
         self._allow_wait_in_job = allow_wait_in_job
         self._next_warning = 0.0

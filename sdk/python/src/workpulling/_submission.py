@@ -9,25 +9,20 @@ import time
 import uuid
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple, Unpack
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from . import _codec
 from ._connection import Request, Steps
-from ._errors import IdReused, InvalidRequest, WorkpullingError
-from ._job import calling_job, log
+from ._errors import AccessDenied, IdReused, InvalidRequest, NotFound, WorkpullingError
+from ._job import DEFAULT_TYPE, calling_job
 from ._limits import Duration, checked_seconds
 from ._operations import Flow, JobOptions, checked_text, job_path, option_headers
 from ._tracing import trace_headers
 from ._warning import UNSUCCESSFUL_STATES, describe_ended_job
 
-_WARNING_SECONDS = 60
 _UNIQUE_ADVICE = "to run a task after the last of several changes, use the option unique instead of id and replace"
 _FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
 """Matches the start of the full id of a job that an SDK has submitted, by itself or as a member of a batch."""
-_FULL_ID_ADVICE = (
-    "leave out the account, as in 17 for |local|17, "
-    "or correct a member of a batch with Edit and submit again in the console"
-)
 _FEATURE_OF_OPTION = {
     "type": "tasks",
     "batch": "batches",
@@ -105,13 +100,16 @@ def _check_repeat(flow: Flow, request: Request, key: str, receipt: _Receipt) -> 
         return
     cause = "it has ended"
     if receipt.state == "stored":  # an equal job that waits needs no replacement
-        look_up = Request("GET", job_path(receipt.id), deadline=request.deadline)
-        job = (yield from flow.send(look_up, key, request.deadline)).json()
+        job = yield from _look_up(flow, receipt.id, request.deadline)
         if job["state"] == "stored":
             if not job.get("worker"):
                 return
             cause = "a worker has it"
     raise IdReused(f"job {key!r} was not replaced, because {cause}; {_UNIQUE_ADVICE}", problem="id-reused", job_id=key)
+
+
+def _look_up(flow: Flow, id: str, deadline: float | None) -> Steps[dict[str, Any]]:
+    return dict((yield from flow.send(Request("GET", job_path(id), deadline=deadline), id, deadline)).json())
 
 
 def _check_unique_options(options: Mapping[str, object]) -> None:
@@ -149,15 +147,47 @@ def _explaining_old_producer(flow: Flow) -> Iterator[None]:
 
 
 def _replace(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
+    job = yield from _job_with_full_id(flow, key, request.deadline)
     try:
-        receipt = yield from _store(flow, request, key)
+        return (yield from _store(flow, request, key) if job is None else _replace_job(flow, request, job))
     except IdReused as error:
         raise IdReused(f"{error}; {_UNIQUE_ADVICE}", problem=error.problem, job_id=key) from None
-    if receipt.is_new and _FULL_ID.match(key) and time.monotonic() >= flow.next_replace_warning:
-        flow.next_replace_warning = time.monotonic() + _WARNING_SECONDS
-        text = f"replace got a full id, and stored the separate job {receipt.id!r}; {_FULL_ID_ADVICE}"
-        log.warning("flow %s: %s", flow.name, text)
-    return receipt
+
+
+def _job_with_full_id(flow: Flow, id: str, deadline: float | None) -> Steps[dict[str, Any] | None]:
+    """Returns None if the id is one of the caller's own, which can have a separator too."""
+    if "|" not in id:
+        return None
+    try:
+        job = yield from _look_up(flow, id, deadline)
+    except (NotFound, AccessDenied) as error:
+        if not _FULL_ID.match(id):
+            return None
+        advice = "check the id, or begin an id of your own with other text"
+        message = f"{id!r} is a full id, and no job with it was found to replace: {error}; {advice}"
+        raise type(error)(message, problem=error.problem, job_id=id) from None
+    return job if job["id"] == id else None
+
+
+def _replace_job(flow: Flow, request: Request, job: Mapping[str, Any]) -> Steps[_Receipt]:
+    """Replaces a job of any account or source. The intake takes only an event for that, and drops its source and id."""
+    id, headers = job["id"], dict(request.headers)
+    if "Workpulling-Batch" in headers:
+        raise InvalidRequest("a job that is replaced by its full id keeps its batch; leave out batch", job_id=id)
+    type = unquote(headers.pop("Workpulling-Type", DEFAULT_TYPE))
+    event = _codec.encode_event(type, "unused", "unused", request.body, headers["Content-Type"])
+    headers["Content-Type"] = "application/cloudevents+json"
+    headers["Workpulling-Replace-Job"] = f"{job['sequence']},{quote(id, safe='')}"
+    try:
+        return (yield from _store(flow, request._replace(headers=headers, body=event), id))
+    except InvalidRequest as error:
+        if error.problem != "already-finished":
+            raise
+    current = yield from _look_up(flow, id, request.deadline)
+    if current["sequence"] == job["sequence"]:
+        raise IdReused(f"job {id!r} was not replaced, because it has ended", problem="id-reused")
+    # Either a try whose answer was lost has replaced the job, or a concurrent call has, which counts as the later one.
+    return _Receipt(id, current["state"], is_new=True, is_resent=True)
 
 
 def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:

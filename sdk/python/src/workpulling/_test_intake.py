@@ -73,7 +73,8 @@ class StoredJob:
         status = {"id": self.id, "type": self.type, "state": self.state, "phase": self.phase, "attempts": self.failures}
         if self.answer and self.answer.error:
             status["error" if self.state == "confirmed" else "reason"] = summary(self.answer.error)
-        return status | {"key": self.options.get("key"), "worker": "test" if self.running else None}
+        worker = "test" if self.running else None
+        return status | {"sequence": self.sequence, "key": self.options.get("key"), "worker": worker}
 
 
 class MemoryIntake:
@@ -143,13 +144,23 @@ class MemoryIntake:
         def store(id: str, type: str, body: bytes, content_type: str) -> httpx.Response:
             return self._store(StoredJob(self._flow, id, type, body, content_type, options, headers))
 
+        def store_event(id: str, event: Mapping[str, str]) -> httpx.Response:
+            return store(id, event["type"], base64.b64decode(event["data_base64"]), event["datacontenttype"])
+
+        if named := headers.get("Workpulling-Replace-Job"):
+            earlier = self._jobs[unquote(named.partition(",")[2])]
+            if earlier.state == "confirmed":
+                return _problem(409, "already-finished", f"the job {earlier.id} has succeeded")
+            if after := earlier.headers.get("Workpulling-After"):
+                headers = {**headers, "Workpulling-After": after}
+            return store_event(earlier.id, json.loads(request.body))
         if key := headers.get("Idempotency-Key") or headers.get("Ce-Id"):
             type = unquote(headers.get("Workpulling-Type") or headers.get("Ce-Type", DEFAULT_TYPE))
             return store(key, type, request.body, headers["Content-Type"])
         answers = []
         for event in json.loads(request.body):
             id = f"{event['source']}|{event['id']}"
-            answer = store(id, event["type"], base64.b64decode(event["data_base64"]), event["datacontenttype"])
+            answer = store_event(id, event)
             refusal = {"id": id, "status": answer.status_code, "problem": answer.json()}
             answers.append(answer.json() if answer.is_success else refusal)
         return _ok(answers)
@@ -178,10 +189,12 @@ class MemoryIntake:
                     return _problem(422, "id-reused", f"the id {job.id} is known with another payload")
                 return _repeat(earlier)
             _cancel(earlier)
+            for members in self._batches.values():
+                if job.id in members:
+                    members[job.id] = job
         self._jobs[job.id] = job
-        if batch:
-            self._batches[batch][job.id] = job
         if batch and not member:
+            self._batches[batch][job.id] = job
             self._closed.discard(batch)
         self._on_stored(job)
         return _ok({"id": job.id, "new": True})

@@ -237,16 +237,17 @@ class _Session:
             await self.run(runner, also_delayed=False)
 
     async def run(self, runner: PlainRunner, also_delayed: bool) -> list[Outcome]:
-        outcomes = []
-        position = 0
-        while jobs := list(self._jobs.values())[position:]:
-            position += len(jobs)
-            for job in jobs:
-                is_due = also_delayed or job.outcome is None
+        outcomes: dict[CapturedJob, Outcome] = {}
+        has_run = True
+        while has_run:  # a job can submit others, and release a final step that precedes it
+            has_run = False
+            for job in list(self._jobs.values()):
+                is_due = job not in outcomes and (also_delayed or job.outcome is None)
                 if is_due and job._service is not None and self._claim(job):
-                    outcomes.append(await job._attempt(runner, {}))
-                    self._check(outcomes[-1])
-        return outcomes
+                    has_run = True
+                    outcomes[job] = await job._attempt(runner, {})
+                    self._check(outcomes[job])
+        return list(outcomes.values())
 
     def _check(self, outcome: Outcome) -> None:
         has_failed = outcome.state in ("failed", "rejected") or isinstance(outcome.error, UnknownTask)
