@@ -144,6 +144,9 @@ func TestRecipeFanOut(t *testing.T) {
 	r.awaitJobs("publish", "succeeded", 1)
 	r.awaitLog("album 7 has 20 thumbnails")
 	r.Expect(strings.Count(r.run.Output(), "album 7 has")).To(Equal(1))
+
+	r.enter(r.command("list_photos.batch"))
+	r.awaitLog("album 8 has 6 thumbnails")
 }
 
 func TestRecipesWithPostgreSQL(t *testing.T) {
