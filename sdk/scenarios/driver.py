@@ -12,22 +12,26 @@ import threading
 from collections.abc import AsyncIterator, Coroutine
 from typing import Any
 
-from workpulling import App, AsyncClient, AsyncResults, Client, JobStatus, verify_callback
+from workpulling import App, AsyncClient, AsyncResults, Client, JobStatus, Task, verify_callback
 
 loop = asyncio.new_event_loop()
 output = threading.Lock()
 warnings: list[str] = []
-app = App("tasks")
 
 
-@app.task
-def square(n: int) -> None:
+def square(n: int) -> int:
     """Runs in worker.py."""
+    raise NotImplementedError
 
 
-@app.task
 def total(label: str) -> None:
     """Runs in worker.py."""
+
+
+@functools.cache
+def tasks_of(retry_for: float) -> tuple[Task[[int], int, int], Task[[str], None, None]]:
+    app = App("tasks", retry_for=retry_for)
+    return app.task(square), app.task(total)
 
 
 def record(warning: logging.LogRecord) -> bool:
@@ -50,7 +54,10 @@ async def collect(results: AsyncIterator[object]) -> list[object]:
 
 
 def perform(request: dict[str, Any]) -> object:
-    client = client_of(request["flow"], request["options"].pop("retryFor", 120))
+    retry_for = request["options"].pop("retryFor", 120)
+    client = client_of(request["flow"], retry_for)
+    member, step = tasks_of(retry_for)
+    is_async = isinstance(client, AsyncClient)
     argument, options = request["argument"], request["options"]
     match request["call"]:
         case "submit":
@@ -64,10 +71,12 @@ def perform(request: dict[str, Any]) -> object:
                 return first
             return settle(collect(results)) if isinstance(results, AsyncResults) else list(results)
         case "batch":
-            then = total.prepare(options["then"]) if "then" in options else None
-            if isinstance(client, AsyncClient):
-                return settle(square.abatch(argument, then=then, name=options.get("name"))).id
-            return square.batch(argument, then=then, name=options.get("name")).id
+            then = step.prepare(options.pop("then")) if "then" in options else None
+            name, resume = options.pop("name", None), options.pop("resume", None)
+            task = member.options(**options)
+            return settle((task.abatch if is_async else task.batch)(argument, then=then, name=name, resume=resume)).id
+        case "results":
+            return settle(collect(member.aresults(argument))) if is_async else list(member.results(argument))
         case "batchCounts":
             return vars(settle(client.batch(argument).counts()))
         case "counts":
@@ -91,7 +100,8 @@ def encode(value: object) -> object:
         return value.isoformat()
     if isinstance(value, JobStatus):
         return vars(value)
-    return {"error": type(value).__name__, "message": str(value), "problem": getattr(value, "problem", None)}
+    details = {name: getattr(value, name, None) for name in ("problem", "batch")}
+    return {"error": type(value).__name__, "message": str(value)} | details
 
 
 def decode(value: dict[str, Any]) -> object:

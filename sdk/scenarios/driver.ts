@@ -2,7 +2,7 @@
 
 import { createInterface } from "node:readline";
 import { format } from "node:util";
-import { App, Client, verifyCallback, WorkpullingError } from "workpulling";
+import { App, Client, type Task, Unavailable, verifyCallback, WorkpullingError } from "workpulling";
 
 interface Request {
   number: number;
@@ -12,6 +12,7 @@ interface Request {
     | "map"
     | "batch"
     | "batchCounts"
+    | "results"
     | "counts"
     | "jobs"
     | "verify"
@@ -32,14 +33,26 @@ interface Request {
 }
 
 const clients = new Map<string, Client>();
-const app = new App("tasks");
-const square = app.task("square", ({ n }: { n: number }) => n * n);
-const total = app.task("total", ({ label }: { label: string }) => label);
 const warnings: string[] = [];
 console.warn = (...parts: unknown[]) => {
   warnings.push(format(...parts));
   console.error(...parts);
 };
+
+/** The tasks run in worker.ts. */
+function tasksOf(retryFor: number): { square: Task<{ n: number }, number>; total: Task<{ label: string }, string> } {
+  const app = new App("tasks", { retryFor });
+  return {
+    square: app.task("square", ({ n }: { n: number }) => n * n),
+    total: app.task("total", ({ label }: { label: string }) => label),
+  };
+}
+
+async function collect(items: AsyncIterable<unknown>): Promise<unknown[]> {
+  const list = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
 
 async function perform(request: Request): Promise<unknown> {
   const { flow, call, argument } = request;
@@ -69,19 +82,19 @@ async function perform(request: Request): Promise<unknown> {
       return cancel ? outcomes[0] : outcomes;
     }
     case "batch": {
+      const { square, total } = tasksOf(retryFor);
       const inputs = (argument as number[]).map((n) => ({ n }));
       const then = label === undefined ? undefined : total.prepare({ label });
-      return (await square.batch(inputs, { name: batchName, then })).id;
+      return (await square.batch(inputs, { ...options, name: batchName, then })).id;
     }
+    case "results":
+      return collect(tasksOf(retryFor).square.results(argument as string));
     case "batchCounts":
       return client.batch(argument as string).counts();
     case "counts":
       return client.counts();
-    case "jobs": {
-      const jobs = [];
-      for await (const job of client.jobs(options)) jobs.push(job);
-      return jobs;
-    }
+    case "jobs":
+      return collect(client.jobs(options));
     case "warnings":
       return warnings;
     case "verify":
@@ -97,7 +110,8 @@ function encode(this: Record<string, unknown>, key: string, value: unknown): unk
   if (original instanceof Uint8Array) return { bytes: Buffer.from(original).toString("base64") };
   if (!(original instanceof Error)) return value;
   const problem = original instanceof WorkpullingError ? original.problem : undefined;
-  return { error: original.name, message: original.message, problem };
+  const batch = original instanceof Unavailable ? original.batch : undefined;
+  return { error: original.name, message: original.message, problem, batch };
 }
 
 function decode(_: string, value: unknown): unknown {

@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import logging
+import math
 import os
 import sys
 import time
@@ -151,12 +152,13 @@ def serve_tasks(is_async: bool) -> None:
     app.task(succeed_last, name="limited", attempts=2)
     app.task(succeed_last, name="postponed", backoff=(3600, 3600))
     app.task(wait_async if is_async else wait, name="slow", attempts=1, timeout=0.5)
+    app.task(wait_async if is_async else wait, name="endless")
 
     @app.task
-    def square(n: int) -> int:
+    def square(n: int) -> int | float:
         if n < 0:
             raise Reject("negative")
-        return n * n
+        return math.nan if n == 1_000_000 else n * n
 
     def summary(label: str, results: Iterable[object]) -> object:
         return {"label": label, "results": [r if isinstance(r, int) else type(r).__name__ for r in results]}
@@ -176,13 +178,23 @@ def serve_tasks(is_async: bool) -> None:
             raise ValueError("after the fan-out")
         return batch.id
 
+    @app.task
+    def paginate(step: bool, named: bool) -> str:
+        job = current_job()
+        n = job.checkpoint or 2
+        batch = square.batch([n], then=total.prepare("page") if step else None, name=f"page-{n}" if named else None)
+        if n == 2:
+            job.save_checkpoint(3)
+            raise Delay(1)
+        return batch.id
+
     @app.task(attempts=1)
     def twice() -> None:
         square.batch([1])
         square.batch([1])
 
     @app.task
-    def impatient() -> int:
+    def impatient() -> float:
         return square.submit(2).result()
 
     app.run()

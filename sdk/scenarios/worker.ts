@@ -120,10 +120,12 @@ async function serveTasks(): Promise<void> {
   app.task("unlimited", succeedLast);
   app.task("limited", succeedLast, { attempts: 2 });
   app.task("postponed", succeedLast, { backoff: [3600, 3600] });
-  app.task("slow", () => sleep(3_600_000, undefined, { signal: currentJob()?.signal }), { attempts: 1, timeout: 0.5 });
+  const wait = (): Promise<void> => sleep(3_600_000, undefined, { signal: currentJob()?.signal });
+  app.task("slow", wait, { attempts: 1, timeout: 0.5 });
+  app.task("endless", wait);
   const square = app.task("square", ({ n }: { n: number }) => {
     if (n < 0) throw new Reject("negative");
-    return n * n;
+    return n === 1_000_000 ? NaN : n * n;
   });
   const total = app.task("total", async ({ label }: { label: string }) => {
     const results = [];
@@ -134,6 +136,17 @@ async function serveTasks(): Promise<void> {
     const inputs = Array.from({ length: size }, (_, n) => ({ n }));
     const batch = await square.batch(inputs, { then: total.prepare({ label: "spread" }) });
     if (currentJob()?.attempt === 1) throw new Error("after submitting");
+    return batch.id;
+  });
+  app.task("paginate", async ({ step, named }: { step: boolean; named: boolean }) => {
+    const job = currentJob();
+    const n = Number(job?.checkpoint ?? 2);
+    const then = step ? total.prepare({ label: "page" }) : undefined;
+    const batch = await square.batch([{ n }], { then, name: named ? `page-${String(n)}` : undefined });
+    if (n === 2) {
+      await job?.saveCheckpoint(3);
+      throw new Delay(1);
+    }
     return batch.id;
   });
   const repeatBatch = async (): Promise<void> => {

@@ -21,6 +21,7 @@ kind: WorkPullingFlow
 metadata: {name: tasks}
 spec:
   results: {}
+  backlog: {maxJobs: 600}
   keys: {defaultKey: Type}
   redelivery: {maxAttempts: 3, backoff: {initialMilliseconds: 10}}
 ---
@@ -51,6 +52,9 @@ func TestTasks(t *testing.T) {
 			session := sdksuite.Session{Gomega: g, Bed: b, Driver: b.StartDriver()}
 			session.Tasks()
 			session.FanOut()
+			session.HeldSteps()
+			session.FanOutInPages()
+			session.FanOutAtAFullBacklog()
 		})
 	}
 }

@@ -115,7 +115,7 @@ func (d *Driver) Stop() {
 }
 
 // start begins a call, and returns a function that waits for its value. An error is a value too:
-// an object with "error", "message" and "problem". Bytes are an object with "bytes".
+// an object with "error", "message", "problem" and "batch". Bytes are an object with "bytes".
 func (d *Driver) start(flow, call string, argument any, options ...object) func() any {
 	number, reply := d.calls.Add(1), make(chan any, 1)
 	d.pending.Store(number, reply)
