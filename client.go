@@ -27,7 +27,7 @@ type ClientOptions struct {
 	// MaxPending is how many asynchronous submissions may be without an answer (1,024). The producer gives each client credit for 64 at a
 	// time by default; the others wait here.
 	MaxPending int
-	// CreditWait is how long a submission waits for a connection and for credit before it is refused (30 s).
+	// CreditWait is how long a call waits for a connection and for credit before it is refused (30 s).
 	// If the queue does not respond, ErrUnavailable comes at most about a minute after CreditWait.
 	CreditWait time.Duration
 	// ManualAcknowledge makes every Receipt wait for Acknowledge, see ProducerOptions. At most 256
@@ -50,7 +50,9 @@ type ClientOptions struct {
 }
 
 // Client submits jobs to a producer in another process. If a connection breaks, it sends the unanswered jobs
-// again under the same IDs. Each other operation, such as Lookup, opens its own connection and needs no Run.
+// again under the same IDs. All other operations, such as Lookup, share a second connection and need no Run. They too
+// wait for CreditWait while the flow is unavailable. One that changes a stored job, such as Redrive, Cancel or Replace, is
+// then sent only once, so after ErrUnavailable it may have taken effect.
 //
 // On a slow network, a client sends jobs in order, and waits while the producer reports that their bytes arrive.
 // Answers that take more than a second also extend its timeouts, even if the queue is the cause. A slow network from
@@ -114,7 +116,8 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 		CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnConfirmed: onConfirmed,
 	})
-	c.jobClient = jobClient{jobs: jobs.Dial(peer), flow: flow, allowWaitInJob: options.AllowWaitInJob}
+	limits := jobs.RetryLimits{Unavailable: options.CreditWait, Full: options.CreditWait}
+	c.jobClient = jobClient{jobs: jobs.Dial(peer, limits), flow: flow, allowWaitInJob: options.AllowWaitInJob}
 	c.submitter = submitter{
 		to: c.endpoint, unique: c.jobs, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, flow), life: c.life, log: options.Logger,
@@ -124,12 +127,14 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 }
 
 // Close stops a client from [Connect] and waits for it, so that the producer receives its last
-// acknowledgements before the program exits. It does nothing to a client from Dial. The error is always nil.
+// acknowledgements before the program exits. Of a client from Dial, it closes only the connection of
+// the operations that need no Run. The error is always nil.
 func (c *Client) Close() error {
 	if c.background != nil {
 		c.background.stop()
 		c.background.running.Wait()
 	}
+	c.jobs.Close()
 	return nil
 }
 
@@ -139,6 +144,7 @@ func (c *Client) Run(ctx context.Context) error {
 	if err := c.life.start(); err != nil {
 		return err
 	}
+	defer c.jobs.Close()
 	if c.confirmations != nil {
 		stop := c.confirmations.start()
 		defer stop()

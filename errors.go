@@ -134,6 +134,9 @@ func translated(err error) error {
 
 // callError is translated for an operation on stored jobs.
 func callError(ctx context.Context, err error) error {
+	if last, ok := errors.AsType[jobs.InterruptedError](err); ok {
+		return orNotStarted(ctx, fmt.Errorf("%w; the last try failed: %s", interrupted(ctx), last.Error()))
+	}
 	if err != nil && contextError(ctx) != nil {
 		return interrupted(ctx)
 	}

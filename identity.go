@@ -25,7 +25,7 @@ type Identity struct {
 	CAFile string
 	// ServerName is the name in that certificate, for flows that do not say; where neither does, it is the host of the address.
 	ServerName string
-	// Token returns the bearer token; it is called for every connection.
+	// Token returns the bearer token; it is called for every stream and call.
 	Token func(ctx context.Context) (string, error)
 }
 

@@ -31,7 +31,6 @@ func TestExpiredWait(t *testing.T) {
 	for name, wait := range map[string]func(context.Context) error{
 		"producer": resultFrom(p),
 		"client":   resultFrom(client),
-		"outage":   resultFrom(unreachable{}),
 		"late timer": func(context.Context) error {
 			_, err := client.WaitResult(lateTimer{t.Context()}, "a")
 			return err

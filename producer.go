@@ -158,7 +158,8 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	server := p.jobServer(jobs.AsAdministrator("the producer's program"))
 	server.InProcess = true
 	loadTimeout := 2 * p.life.timeout() // once for the call of Run, and once for the load
-	p.jobClient = jobClient{jobs: server.Client(loadTimeout), life: p.life, flow: options.Flow, allowWaitInJob: options.AllowWaitInJob}
+	limits := jobs.RetryLimits{Unavailable: loadTimeout, Full: options.CreditWait}
+	p.jobClient = jobClient{jobs: server.Client(limits), life: p.life, flow: options.Flow, allowWaitInJob: options.AllowWaitInJob}
 	p.submitter = submitter{
 		to: p.endpoint, unique: p.jobs, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life, log: options.Logger,
@@ -256,6 +257,7 @@ func (p *Producer) Run(ctx context.Context) error {
 		failure = fmt.Errorf("serving workers: %w", err)
 	}
 	stop()
+	p.jobs.Close()
 	<-worked
 	if p.server != nil {
 		timer := time.AfterFunc(closingTime, p.server.Stop)

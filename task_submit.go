@@ -2,13 +2,12 @@ package workpulling
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"go.opentelemetry.io/otel/propagation"
 
-	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 )
 
 // Submitter is a *Client, a *Producer, the result of [InTx], or a test's replacement for them.
@@ -95,31 +94,19 @@ type Handle[Out any] struct {
 	Client Submitter
 }
 
-// Result waits for the job and returns its result. The errors are those of Client.WaitResult, which it
-// repeats after ErrUnavailable for at least two minutes. A result that does not fit Out is ErrNoResult.
+// Result waits for the job and returns its result. The errors are those of Client.WaitResult, but it
+// waits at least two minutes for an unavailable flow. A result that does not fit Out is ErrNoResult.
 //
 // For a job from [InTx], it waits until ctx ends, also while the flow is down or does not know the job, as after a rollback.
 func (h Handle[Out]) Result(ctx context.Context) (out Out, err error) {
+	var output Output
 	if outboxJobID.MatchString(h.ID) {
-		output, err := awaitOutboxJob(ctx, h.Client, h.ID)
-		if err != nil {
-			return out, err
-		}
-		return decodeResult[Out](output)
+		output, err = awaitOutboxJob(ctx, h.Client, h.ID)
+	} else {
+		output, err = h.Client.WaitResult(jobs.WithRetryLimit(ctx, 2*time.Minute), h.ID)
 	}
-	for retries := 120; ; retries-- {
-		output, err := h.Client.WaitResult(ctx, h.ID)
-		if err == nil {
-			return decodeResult[Out](output)
-		}
-		if !errors.Is(err, ErrUnavailable) || retries == 0 {
-			return out, err
-		}
-		if !backoff.Sleep(ctx, time.Second) {
-			if !errors.Is(err, ctx.Err()) {
-				err = fmt.Errorf("%w: %w", err, ctx.Err())
-			}
-			return out, err
-		}
+	if err != nil {
+		return out, err
 	}
+	return decodeResult[Out](output)
 }

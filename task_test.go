@@ -8,8 +8,6 @@ import (
 	"math"
 	"testing"
 	"time"
-
-	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 type mail struct {
@@ -138,19 +136,4 @@ func TestRunJobRecordsReports(t *testing.T) {
 		return SaveCheckpoint(ctx, append(d.Checkpoint, 'b'))
 	}, Delivery{Checkpoint: []byte("a")})
 	equal(t, run, JobRun{Outcome: "confirmed", Progress: Progress{Percent: 1, Message: "begun"}, Checkpoint: []byte("ab")})
-}
-
-type unreachable struct{ Submitter }
-
-func (unreachable) WaitResult(context.Context, string) (Output, error) {
-	return Output{}, ErrUnavailable
-}
-
-func TestResultRetriesForTwoMinutes(t *testing.T) {
-	testkit.Synctest(t, func(t *testing.T) {
-		began := time.Now()
-		_, err := Handle[int]{Client: unreachable{}}.Result(t.Context())
-		wantError(t, err, ErrUnavailable)
-		equal(t, time.Since(began), 2*time.Minute)
-	})
 }

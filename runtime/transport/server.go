@@ -26,6 +26,9 @@ const (
 // allows 100 MB/s at a round trip of 10 ms, and limits a peer's unread data to 1 MiB plus one frame.
 const windowBytes = 1 << 20
 
+// MaxStreams is how many calls and streams a server takes on one connection. gRPC makes further ones wait.
+const MaxStreams = 64
+
 // NewServer returns a gRPC server with TLS and with limits on what one connection can consume.
 func NewServer(config *tls.Config, options ...grpc.ServerOption) *grpc.Server {
 	return grpc.NewServer(append([]grpc.ServerOption{
@@ -38,7 +41,7 @@ func NewServer(config *tls.Config, options ...grpc.ServerOption) *grpc.Server {
 		grpc.StaticConnWindowSize(windowBytes),
 		grpc.ReadBufferSize(0), // TLS has a buffer of its own
 		grpc.MaxHeaderListSize(64 << 10),
-		grpc.MaxConcurrentStreams(64),
+		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: serverKeepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: clientKeepaliveTime / 2, PermitWithoutStream: true}),
 	}, options...)...)

@@ -93,7 +93,7 @@ func newAPIs(t *testing.T, throughStandby bool) *apis {
 		relayed.Token = nil
 		peer, a.root = serveGRPC(t, standbyOf(relayed).Register)
 	}
-	a.grpc = jobservice.Dial(peer)
+	a.grpc = jobservice.Dial(peer, jobservice.RetryLimits{})
 	return a
 }
 

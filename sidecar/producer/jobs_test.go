@@ -44,7 +44,7 @@ func TestStandbyRelaysJobCallsWithTheCallersRights(t *testing.T) {
 	}
 	direct.submit(t, "foreign", "x")
 
-	alice := jobs.Dial(as("user:alice"))
+	alice := jobs.Dial(as("user:alice"), jobs.RetryLimits{})
 	if list, err := alice.ListJobs(ctx, &protocolv1.ListJobsRequest{}); len(list.GetJobs()) != 2 {
 		t.Errorf("listing with a token: %v, %v", list, err)
 	}
@@ -52,7 +52,7 @@ func TestStandbyRelaysJobCallsWithTheCallersRights(t *testing.T) {
 	if problem, ok := errors.AsType[*jobs.Error](err); !ok || problem.Problem != jobs.ResultsOff {
 		t.Errorf("a result in a flow without any: %v", err)
 	}
-	if _, err := jobs.Dial(as("forged")).ListJobs(ctx, &protocolv1.ListJobsRequest{}); !errors.Is(err, jobs.ErrRefused) {
+	if _, err := jobs.Dial(as("forged"), jobs.RetryLimits{}).ListJobs(ctx, &protocolv1.ListJobsRequest{}); !errors.Is(err, jobs.ErrRefused) {
 		t.Errorf("listing with an invalid token: %v", err)
 	}
 

@@ -69,7 +69,7 @@ func TestWaitsLeaveMemoryForOtherRequests(t *testing.T) {
 		return net.Dial("tcp", address)
 	}
 	waiting.Go(func() {
-		if _, err := jobs.Dial(peer).GetResult(t.Context(), request); err != nil {
+		if _, err := jobs.Dial(peer, jobs.RetryLimits{}).GetResult(t.Context(), request); err != nil {
 			t.Errorf("the client gave up: %v", err)
 		}
 	})

@@ -7,7 +7,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -46,7 +45,7 @@ func errorOf(err error) error {
 		return nil
 	case codes.NotFound:
 		kind = endpoint.ErrNotFound
-	case codes.InvalidArgument:
+	case codes.InvalidArgument, codes.ResourceExhausted: // the latter is gRPC's refusal of a large message
 		kind = protocol.ErrInvalid
 	case codes.Unimplemented:
 		kind = errors.ErrUnsupported
@@ -70,6 +69,14 @@ type Client struct {
 	pb.UniqueJobsClient
 	pb.BatchesClient
 	pb.FanOutsClient
+	repeater    *repeater
+	connections *connections
+}
+
+// Close releases the connections. Calls still work, but are no longer repeated.
+func (c Client) Close() {
+	c.repeater.stopped.Store(true)
+	c.connections.close()
 }
 
 var errNoIDPrefix = fmt.Errorf("%w: the producer's release is too old to select jobs by id prefix; upgrade it", errors.ErrUnsupported)
@@ -112,27 +119,30 @@ func (c Client) cancelMatching(ctx context.Context, batch string, filter *pb.Job
 	return response, err
 }
 
-func newClient(conn unaryConn) Client {
+func newClient(try unaryConn, limits RetryLimits, connections *connections) Client {
+	repeater := &repeater{try: try, limits: limits}
+	conn := unaryConn(repeater.invoke)
 	return Client{
 		pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn), pb.NewReplacementsClient(conn), pb.NewErasuresClient(conn),
-		pb.NewUniqueJobsClient(conn), pb.NewBatchesClient(conn), pb.NewFanOutsClient(conn),
+		pb.NewUniqueJobsClient(conn), pb.NewBatchesClient(conn), pb.NewFanOutsClient(conn), repeater, connections,
 	}
 }
 
 // Dial returns a client of a producer elsewhere. Its errors are those of Service, with ErrRefused in
 // place of a *transport.Refusal.
-func Dial(peer transport.Peer) Client {
+func Dial(peer transport.Peer, limits RetryLimits) Client {
+	shared := new(connections)
 	return newClient(func(ctx context.Context, method string, request, response any) error {
 		if err := checkRequest(request.(proto.Message)); err != nil {
 			return err
 		}
 		for {
-			err := invoke(ctx, peer, method, request, response)
+			err := shared.invoke(ctx, peer, method, request, response)
 			if pause := retryDelay(err); pause <= 0 || !backoff.Sleep(ctx, pause) {
 				return errorOf(err)
 			}
 		}
-	})
+	}, limits, shared)
 }
 
 // checkRequest refuses a request that cannot be sent, because gRPC's error would look temporary.
@@ -151,51 +161,26 @@ func checkRequest(request proto.Message) error {
 	return nil
 }
 
-// Client returns a client in this process. Its errors are those of Service. A call that is unavailable
-// because the producer has not loaded its queue yet waits up to loadTimeout, and is then repeated.
-func (s *Server) Client(loadTimeout time.Duration) Client {
-	return newClient(func(ctx context.Context, name string, request, response any) error {
-		starting := !s.loaded(ctx)
-		err := s.call(ctx, name, request.(proto.Message), response.(proto.Message))
-		if starting && errors.Is(err, endpoint.ErrUnavailable) && s.awaitLoad(ctx, loadTimeout) {
-			return s.call(ctx, name, request.(proto.Message), response.(proto.Message))
-		}
-		return err
-	})
+// Client returns a client in this process. Its errors are those of Service.
+func (s *Server) Client(limits RetryLimits) Client {
+	return newClient(s.call, limits, new(connections))
 }
 
 // call runs a gRPC method without a connection.
-func (s *Server) call(ctx context.Context, name string, request, response proto.Message) error {
+func (s *Server) call(ctx context.Context, name string, request, response any) error {
 	var methods []grpc.MethodDesc
 	for _, service := range services {
 		methods = append(methods, service.Methods...)
 	}
 	method := methods[slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(name) })]
 	answer, err := method.Handler(s, ctx, func(into any) error {
-		proto.Merge(into.(proto.Message), request)
+		proto.Merge(into.(proto.Message), request.(proto.Message))
 		return nil
 	}, nil)
 	if err == nil {
-		proto.Merge(response, answer.(proto.Message))
+		proto.Merge(response.(proto.Message), answer.(proto.Message))
 	}
 	return err
-}
-
-func (s *Server) loaded(ctx context.Context) bool {
-	_, err := s.Producer().Capabilities(ctx)
-	return err == nil
-}
-
-func (s *Server) awaitLoad(ctx context.Context, timeout time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	delays := backoff.Exponential{Initial: time.Millisecond, Max: 50 * time.Millisecond}
-	for delays.Wait(ctx) {
-		if s.loaded(ctx) {
-			return true
-		}
-	}
-	return false
 }
 
 // unaryConn is a grpc.ClientConnInterface for a service without streams.

@@ -16,7 +16,7 @@ func TestIDPrefixFailsAtAProducerThatIgnoresIt(t *testing.T) {
 			return fmt.Errorf("%w: choose the jobs by state or key; the state stored matches every unfinished job", protocol.ErrInvalid)
 		}
 		return nil
-	})
+	}, RetryLimits{}, nil)
 	filter := &pb.JobFilter{State: "stored", IdPrefix: "a"}
 	if _, err := released.List(t.Context(), "", filter); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("listing: %v", err)

@@ -89,7 +89,7 @@ func (s *Server) intercept(ctx context.Context, request any, call *grpc.UnarySer
 func (s *Server) answer(ctx context.Context, request any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	producer := s.Producer()
 	if producer == nil {
-		return relay(ctx, s.Active(), call.FullMethod, request)
+		return s.relay(ctx, s.Active(), call.FullMethod, request)
 	}
 	response, err := handle(ctx, request)
 	if refusal, ok := errors.AsType[*transport.Refusal](err); ok {
@@ -100,7 +100,7 @@ func (s *Server) answer(ctx context.Context, request any, call *grpc.UnaryServer
 }
 
 // relay passes a call on, at most once, with the token of active or else the caller's.
-func relay(ctx context.Context, active transport.Peer, method string, request any) (any, error) {
+func (s *Server) relay(ctx context.Context, active transport.Peer, method string, request any) (any, error) {
 	if active.Address == "" || len(metadata.ValueFromIncomingContext(ctx, hopKey)) > 0 {
 		return nil, status.Error(codes.Unavailable, "no producer owns the queue at the moment; try again")
 	}
@@ -109,17 +109,7 @@ func relay(ctx context.Context, active transport.Peer, method string, request an
 		said = metadata.MD{hopKey: {"1"}, authorizationKey: metadata.ValueFromIncomingContext(ctx, authorizationKey)}
 	}
 	response := new(emptypb.Empty) // keeps any message, as unknown fields
-	return response, invoke(metadata.NewOutgoingContext(ctx, said), active, method, request, response)
-}
-
-// invoke makes one call on its own connection, so that each call finds the current producer.
-func invoke(ctx context.Context, peer transport.Peer, method string, request, response any) error {
-	conn, err := peer.Connect()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return conn.Invoke(ctx, method, request, response)
+	return response, s.relayed.invoke(metadata.NewOutgoingContext(ctx, said), active, method, request, response)
 }
 
 // statusError turns an error of Service into a gRPC status. It leaves out the cause of a queue's

@@ -39,6 +39,8 @@ type Server struct {
 	Bound func(ctx context.Context, call func() (any, error)) (any, error)
 	// AdmitWait, if set, decides whether a call that arrives over gRPC may wait for its job.
 	AdmitWait func() (release func(), ok bool)
+
+	relayed connections
 }
 
 // admit returns the Service for a caller that has one of the rights.
