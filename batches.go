@@ -3,6 +3,7 @@ package workpulling
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -38,7 +39,24 @@ type Batch struct {
 	JobsPerSecond          float64
 	TimeLeft               time.Duration
 	CreatedAt, CompletedAt time.Time
+	// FinalStep is zero if the batch has none.
+	FinalStep FinalStep
 }
+
+// FinalStep describes the job that runs after a batch.
+type FinalStep struct {
+	ID string
+	// State is StepWaiting or StepHeld until the step is released, and then that of its job.
+	State State
+	// HeldBy is the ID of the first member that holds the step.
+	HeldBy string
+}
+
+// The states of a final step that is not released.
+const (
+	StepWaiting State = "waiting" // waits for members that have not finished
+	StepHeld    State = "held"    // a member has ended without success; RunNow releases the step
+)
 
 // BatchResult is the outcome of one job of a batch.
 type BatchResult struct {
@@ -110,11 +128,12 @@ func (c jobClient) RedriveBatch(ctx context.Context, batch, reason string) (redr
 }
 
 // BatchResults yields the outcome of each job of a batch, in the order in which they joined it. It does
-// not wait for those in StateStored. It ends after an error.
+// not wait for those in StateStored. It ends after an error, which is ErrNoResult if jobs were missing.
 func (c jobClient) BatchResults(ctx context.Context, batch string) iter.Seq2[BatchResult, error] {
 	return func(yield func(BatchResult, error) bool) {
 		ctx, release := c.life.bound(ctx)
 		defer release()
+		var count int64
 		for request := (&pb.ListBatchResultsRequest{Batch: batch, Limit: jobs.MaxPage}); ; {
 			response, err := c.jobs.ListBatchResults(ctx, request)
 			if err != nil {
@@ -127,20 +146,27 @@ func (c jobClient) BatchResults(ctx context.Context, batch string) iter.Seq2[Bat
 					return
 				}
 			}
+			count += int64(len(response.GetResults()))
 			request.After = response.GetNext()
-			if request.After == 0 {
-				return
+			if request.After != 0 {
+				continue
 			}
+			if count < response.GetTotal() {
+				yield(BatchResult{}, fmt.Errorf("%w: batch %q has %d jobs, but only %d were listed", ErrNoResult, batch, response.GetTotal(), count))
+			}
+			return
 		}
 	}
 }
 
 func batchOf(b *pb.BatchStatus) Batch {
+	step := b.GetFinalStep()
 	return Batch{
 		ID: b.GetId(), Name: b.GetName(), State: BatchState(b.GetState()), Total: b.GetTotal(),
 		Stored: b.GetStored(), Confirmed: b.GetConfirmed(), DeadLettered: b.GetDeadLettered(),
 		Dropped: b.GetDropped(), Cancelled: b.GetCancelled(), Unknown: b.GetUnknown(),
 		JobsPerSecond: b.GetJobsPerSecond(), TimeLeft: b.GetTimeLeft().AsDuration(),
 		CreatedAt: timeOf(b.GetCreatedAt()), CompletedAt: timeOf(b.GetCompletedAt()),
+		FinalStep: FinalStep{ID: step.GetMessageId(), State: State(step.GetState()), HeldBy: step.GetHeldBy()},
 	}
 }

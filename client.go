@@ -117,7 +117,7 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 		OnConfirmed: onConfirmed,
 	})
 	limits := jobs.RetryLimits{Unavailable: options.CreditWait, Full: options.CreditWait}
-	c.jobClient = jobClient{jobs: jobs.Dial(peer, limits), flow: flow, allowWaitInJob: options.AllowWaitInJob}
+	c.jobClient = jobClient{jobs: jobs.Dial(peer, limits), flow: flow, allowWaitInJob: options.AllowWaitInJob, failed: new(failedBatches)}
 	c.submitter = submitter{
 		to: c.endpoint, unique: c.jobs, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, flow), life: c.life, log: options.Logger,

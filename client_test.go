@@ -52,7 +52,8 @@ func newClientBed(t *testing.T) *clientBed {
 
 func (b *clientBed) start(t *testing.T) (p *Producer, stop func()) {
 	p, err := NewProducer(ProducerOptions{
-		Flow: "shop", Queue: Memory(), Results: ResultOptions{Retention: time.Hour}, Listen: "127.0.0.1:0", SharedSecret: b.secret, StopGrace: time.Millisecond,
+		Flow: "shop", Queue: Memory(), Results: ResultOptions{Retention: time.Hour}, NeverPause: true,
+		Listen: "127.0.0.1:0", SharedSecret: b.secret, StopGrace: time.Millisecond,
 	})
 	wantError(t, err, nil)
 	stop = background(t, p.Run)

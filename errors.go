@@ -21,7 +21,7 @@ var (
 	// goes on. It comes with ErrUnavailable, for whom submitting again is all that counts.
 	ErrQueueFull = errors.New("workpulling: the queue is full")
 	// ErrConflict: another job is stored under this ID. Nothing was stored, and a repeat cannot help.
-	// A [Task] also returns it if the job with its ID will not run.
+	// A [Task] also returns it if the job with its ID will not run, or for a new member of a batch that has its final step.
 	ErrConflict = errors.New("workpulling: another job has this ID")
 	// ErrInvalid: the job breaks a limit. Nothing was stored, and a repeat cannot help.
 	ErrInvalid = errors.New("workpulling: invalid job")
@@ -41,7 +41,7 @@ var (
 	ErrNotFinished = errors.New("workpulling: the job has not finished")
 	// ErrFinished refuses an operation that needs an unfinished job.
 	ErrFinished = errors.New("workpulling: too late")
-	// ErrCancelled is the outcome of a job that was cancelled.
+	// ErrCancelled is the outcome of a job that was cancelled, and the answer to a new member of a cancelled batch.
 	ErrCancelled = errors.New("workpulling: the job was cancelled")
 	// ErrNoResult means that the flow keeps no results, or that the result of a confirmed job has expired,
 	// was erased or was too large. The text says more.
@@ -146,11 +146,13 @@ func callError(ctx context.Context, err error) error {
 			return ErrNotFinished
 		case jobs.Cancelled:
 			return ErrCancelled
+		case jobs.BatchCancelled:
+			return fmt.Errorf("%w: %s", ErrCancelled, e.Text)
 		case jobs.DeadLettered:
 			return &DeadLetterError{Reason: e.Text}
 		case jobs.AlreadyFinished:
 			return fmt.Errorf("%w: %s", ErrFinished, e.Text)
-		case jobs.Mismatch:
+		case jobs.Mismatch, jobs.BatchSealed:
 			return fmt.Errorf("%w: %s", ErrConflict, e.Text)
 		case jobs.NoCredit:
 			return &BackPressureError{RetryAfter: time.Second}

@@ -28,6 +28,7 @@ type jobClient struct {
 	flow string
 	// allowWaitInJob lets the tasks of flow call WaitResult.
 	allowWaitInJob bool
+	failed         *failedBatches
 }
 
 // Capabilities returns the optional features of the producer and its queue, such as "scheduling".

@@ -159,7 +159,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	server.InProcess = true
 	loadTimeout := 2 * p.life.timeout() // once for the call of Run, and once for the load
 	limits := jobs.RetryLimits{Unavailable: loadTimeout, Full: options.CreditWait}
-	p.jobClient = jobClient{jobs: server.Client(limits), life: p.life, flow: options.Flow, allowWaitInJob: options.AllowWaitInJob}
+	p.jobClient = jobClient{jobs: server.Client(limits), life: p.life, flow: options.Flow, allowWaitInJob: options.AllowWaitInJob, failed: new(failedBatches)}
 	p.submitter = submitter{
 		to: p.endpoint, unique: p.jobs, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life, log: options.Logger,

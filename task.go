@@ -162,15 +162,26 @@ func (t Task[In, Out]) handle(ctx context.Context, d Delivery) error {
 	if err != nil {
 		return err
 	}
-	ctx = context.WithValue(ctx, batchNamesKey{}, new(sync.Map))
-	out, err := t.function(context.WithValue(ctx, deliveryKey{}, d), in)
+	attempt := &taskAttempt{delivery: d}
+	out, err := t.function(context.WithValue(ctx, taskAttemptKey{}, attempt), in)
 	if err != nil {
 		return err
+	}
+	if err := attempt.resultsError.Load(); err != nil {
+		return fmt.Errorf("the final step has not read all results of its batch: %w", *err)
 	}
 	return setTaskResult(ctx, out)
 }
 
-type deliveryKey struct{}
+// taskAttempt is in the context of a task's function.
+type taskAttempt struct {
+	delivery   Delivery
+	batchNames sync.Map // those that it has used
+	// resultsError is the first error that has ended Task.Results.
+	resultsError atomic.Pointer[error]
+}
+
+type taskAttemptKey struct{}
 
 // handlerCall is in the context of every handler.
 type handlerCall struct {
@@ -194,8 +205,8 @@ func callHandler(ctx context.Context, handler Handler, d Delivery) error {
 // CurrentJob returns the delivery of the task that received ctx. Its LastAttempt follows the task's own
 // Attempts. Code that wraps [Tasks] gets it once the task has started. Otherwise it is the zero value.
 func CurrentJob(ctx context.Context) Delivery {
-	if d, ok := ctx.Value(deliveryKey{}).(Delivery); ok {
-		return d
+	if attempt, ok := ctx.Value(taskAttemptKey{}).(*taskAttempt); ok {
+		return attempt.delivery
 	}
 	if call, ok := ctx.Value(handlerCallKey{}).(*handlerCall); ok && call.startedTask.Load() != nil {
 		return *call.startedTask.Load()
