@@ -26,13 +26,14 @@ type Content struct {
 
 // JobFilter selects jobs. A zero field matches every job.
 type JobFilter struct {
-	// State is a state, a phase, or "retrying" for the unfinished jobs that have failed.
-	// "succeeded" means "confirmed".
+	// State is a state, a phase, "retrying" for the unfinished jobs that have failed, or "held" for the
+	// final steps that wait for a person. "succeeded" means "confirmed".
 	State string
 	Key   string
 	// IDPrefix is the start of Job.ID. A producer that is too old for it answers ErrInvalid.
 	IDPrefix string
-	// Batch names a batch as for Flow.Batch. Its jobs are listed in the order in which they joined it.
+	// Batch names a batch as for Flow.Batch. Its jobs are listed in the order in which they joined it,
+	// without its final step.
 	Batch string
 	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one. A producer that is too
 	// old for Type or Since does nothing, and the error is ErrUnsupported.
@@ -63,13 +64,22 @@ type Cancellation struct {
 func (f *Flow) Jobs(ctx context.Context, filter JobFilter, after int64, limit int) (Page[Job], error) {
 	path := "jobs"
 	if filter.Batch != "" {
-		batch, err := f.resolveBatch(ctx, filter.Batch)
+		batch, err := f.batchOf(ctx, filter)
 		if err != nil {
 			return Page[Job]{}, err
 		}
 		path = batch + "/jobs"
 	}
 	return fetch[Page[Job]](ctx, f, request{role: access.Viewer, path: path, query: paged(filter.query(), after, limit)})
+}
+
+// batchOf returns the path of the batch that a filter names.
+func (f *Flow) batchOf(ctx context.Context, filter JobFilter) (string, error) {
+	if filter.State == jobjson.StateHeld {
+		return "", errorf(ErrInvalid, "the state held selects final steps, which are not among a batch's jobs; "+
+			"leave the batch out, or name its step by the id that the batch's status shows")
+	}
+	return f.resolveBatch(ctx, filter.Batch)
 }
 
 // Keys returns the keys that a dead letter blocks, and then the busiest. Its limit is that of Jobs.
@@ -164,7 +174,8 @@ func cancellationOf(job jobjson.Cancellation) Cancellation {
 }
 
 // CancelJobs cancels all matching jobs. An empty filter is ErrInvalid; the state "stored" matches
-// every unfinished job. After an error, the counts say what was done before it.
+// every unfinished job. A filter with only a batch also cancels its final step, and a narrower one
+// leaves the step held. After an error, the counts say what was done before it.
 func (f *Flow) CancelJobs(ctx context.Context, filter JobFilter, reason string) (Cancellation, error) {
 	return f.CancelJobsWithProgress(ctx, filter, reason, func(Cancellation) {})
 }
@@ -175,7 +186,7 @@ func (f *Flow) CancelJobsWithProgress(ctx context.Context, filter JobFilter, rea
 	var total Cancellation
 	r, send := request{role: access.Admin, method: http.MethodPost, path: "jobs/cancel", reason: &reason}, f.call
 	if filter.Batch != "" {
-		batch, err := f.resolveBatch(ctx, filter.Batch)
+		batch, err := f.batchOf(ctx, filter)
 		if err != nil {
 			return total, err
 		}
@@ -194,7 +205,8 @@ func (f *Flow) CancelJobsWithProgress(ctx context.Context, filter JobFilter, rea
 	}
 }
 
-// RunNow ends a job's delay or back-off, and its wait in a pause. Keys and limits still apply.
+// RunNow ends a job's delay or back-off, and its wait in a pause. It releases a final step, whatever
+// has become of its batch. Keys and limits still apply.
 func (f *Flow) RunNow(ctx context.Context, id, reason string) error {
 	_, err := f.onJob(ctx, id, request{role: access.Admin, method: http.MethodPost, path: "/run", reason: &reason})
 	return err

@@ -234,6 +234,9 @@ func problemIn(response *http.Response) error {
 // unknownFilter matches how the releases up to 83b9bf36 refuse a filter by type or time.
 var unknownFilter = regexp.MustCompile(`(?i)the parameter "(type|since)" is not one of|all is "false"`)
 
+// unknownState matches the refusal of a state that only newer producers know.
+var unknownState = regexp.MustCompile(`state "(` + jobjson.StateRetrying + `|` + jobjson.StateHeld + `)" is `)
+
 const upgradeAdvice = "restart the run, or in a cluster upgrade the operator and set the flow's spec.runtime.updatePolicy to Rolling"
 
 func (p problem) toError() *Error {
@@ -251,9 +254,10 @@ func (p problem) toError() *Error {
 	case unknownFilter.MatchString(p.Detail):
 		e.Kind = ErrUnsupported
 		e.Message = "the flow's producer is of an older release that cannot select by type or time; " + upgradeAdvice
-	case strings.Contains(p.Detail, jobjson.RetryingRefused):
+	case unknownState.MatchString(p.Detail):
 		e.Kind = ErrUnsupported
-		e.Message = "the flow's producer is of an older release that cannot do this for the state retrying; " + upgradeAdvice
+		e.Message = "the flow's producer is of an older release that cannot do this for the state " +
+			unknownState.FindStringSubmatch(p.Detail)[1] + "; " + upgradeAdvice
 	case p.Status == http.StatusNotImplemented:
 		e.Kind = ErrUnsupported
 	case p.Status == http.StatusUnauthorized:

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
@@ -22,15 +23,15 @@ type RetryCounts struct {
 }
 
 // RetryJobs retries each matching job once, even if it fails again meanwhile. The state "retrying",
-// which is the default, ends back-offs as Retry does, and "dead-lettered" redrives. Any other is ErrInvalid.
+// which is the default, and "held" do as Retry does, and "dead-lettered" redrives. Any other is ErrInvalid.
 //
 // progress, unless nil, receives the counts so far after each page. After an error, the counts say what
 // was done before it.
 func (f *Flow) RetryJobs(ctx context.Context, filter JobFilter, reason string, progress func(RetryCounts)) (RetryCounts, error) {
 	var total RetryCounts
 	filter.State = cmp.Or(filter.State, jobjson.StateRetrying)
-	if filter.State != jobjson.StateRetrying && filter.State != queue.StatusDeadLettered {
-		return total, errorf(ErrInvalid, "a filter can retry only the states %s and %s", jobjson.StateRetrying, queue.StatusDeadLettered)
+	if states := []string{jobjson.StateRetrying, jobjson.StateHeld, queue.StatusDeadLettered}; !slices.Contains(states, filter.State) {
+		return total, errorf(ErrInvalid, "a filter can retry only the states %s", strings.Join(states, ", "))
 	}
 	for after := int64(0); ; {
 		page, err := f.Jobs(ctx, filter, after, maxPage)
@@ -65,8 +66,9 @@ func (f *Flow) retryPage(ctx context.Context, state string, jobs []Job, reason s
 	return f.Retry(ctx, sequences, reason)
 }
 
-// Retry ends the back-off of the jobs with these sequences, and returns how many are due, also after an
-// error. Unlike RunNow, it never starts a job that waits for its own time or for its handler's delay.
+// Retry ends the back-off of the jobs with these sequences, and releases those that are held final steps.
+// It returns how many are due, also after an error. Unlike RunNow, it never starts a job that waits for
+// its own time, for its handler's delay or for unfinished members.
 // A producer that is too old does nothing, and the error is ErrUnsupported.
 func (f *Flow) Retry(ctx context.Context, sequences []int64, reason string) (retried int, err error) {
 	ctx = access.WithAdminAdvice(ctx)

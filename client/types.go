@@ -26,6 +26,8 @@ type (
 	Batch = jobjson.Batch
 	// BatchCounts count the jobs of a batch by their state.
 	BatchCounts = jobjson.BatchCounts
+	// FinalStep describes the job that runs after a batch.
+	FinalStep = jobjson.FinalStep
 	// BatchResult is the outcome of one job of a batch.
 	BatchResult = jobjson.BatchResult
 	// ResultCounts count the results that a batch has lost.
