@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
+	"github.com/workpulling/workpulling/internal/app/selection"
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
@@ -67,15 +69,22 @@ func listBatchesCommand(target *targetFlags) *cobra.Command {
 }
 
 func listBatches(all []client.Batch) table {
-	t := table{{"ID", "STATE", "JOBS", "COUNTS", "TIME LEFT", "AGE"}}
+	t := table{{"ID", "STATE", "JOBS", "COUNTS", "TIME LEFT", "AGE", "FINAL STEP"}}
 	for _, b := range all {
 		left := timeLeft(b)
 		if b.Blocked != "" {
 			left = "blocked"
 		}
-		t.add(b.ID, jobjson.Word(b.State), fmt.Sprint(b.Total), b.Counts.String(), left, age(b.CreatedAt))
+		t.add(b.ID, b.ShownState(), fmt.Sprint(b.Total), b.Counts.String(), left, age(b.CreatedAt), stepState(b.FinalStep))
 	}
 	return t.compact()
+}
+
+func stepState(step client.FinalStep) string {
+	if step.HeldBy == "" {
+		return jobjson.Word(step.State)
+	}
+	return fmt.Sprintf("%s by %s (%s)", step.State, step.HeldBy, jobjson.Word(step.HeldByState))
 }
 
 func timeLeft(b client.Batch) string {
@@ -88,8 +97,10 @@ func timeLeft(b client.Batch) string {
 func describeBatch(b client.Batch) string {
 	var t table
 	t.addField("Batch", b.ID)
-	t.addField("State", jobjson.Word(b.State))
+	t.addField("State", b.ShownState())
 	t.addField("Jobs", strings.TrimSuffix(fmt.Sprintf("%d: %s", b.Total, b.Counts), ": "))
+	t.addField("Final step", b.FinalStep.ID)
+	t.addField("Step state", stepState(b.FinalStep))
 	t.addField("Blocked", b.Blocked)
 	t.addField("Lost results", jobjson.LostResults(b))
 	if b.JobsPerSecond >= 1 {
@@ -99,21 +110,23 @@ func describeBatch(b client.Batch) string {
 	}
 	t.addField("Time left", timeLeft(b))
 	t.addField("Created", moment(b.CreatedAt))
-	t.addField("Completed", moment(b.CompletedAt))
+	if b.ShownState() == batches.StateComplete {
+		t.addField("Completed", moment(b.CompletedAt))
+	}
 	return t.String()
 }
 
 func batchStatusCommand(target *targetFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
-		Use: "status FLOW BATCH", Short: "Show a batch's counts, its time left or what blocks it, and its lost results",
+		Use: "status FLOW BATCH", Short: "Show a batch's counts and final step, its time left or what blocks it, and its lost results",
 		Example: "  workpulling batches status orders may --wait",
 	}
 	out.add(cmd)
-	wait := cmd.Flags().Bool("wait", false, "wait until the batch is complete, and exit with 3 unless all jobs succeeded")
+	wait := cmd.Flags().Bool("wait", false, "wait until the batch is complete or its final step is held, and exit with 3 unless all jobs and the step succeeded")
 	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) error {
 		watch := newBatchWatch(cmd, target, flow, batch)
-		for *wait && watch.batch.State != batches.StateComplete {
+		for *wait && jobtext.InProgress(watch.batch) {
 			watch.warn()
 			if err := watch.next(cmd.Context()); err != nil {
 				return err
@@ -134,8 +147,9 @@ func batchStatusCommand(target *targetFlags) *cobra.Command {
 			watch.blocked = batch.Blocked // the table has it
 			watch.warn()
 		}
-		if *wait && batch.Counts.Confirmed < batch.Total {
-			return cmp.Or(err, fmt.Errorf("%w: %s", errJobsFailed, batch.Counts))
+		if *wait && !jobtext.Succeeded(batch) {
+			step := unlessZero("; the final step is %s", jobjson.Word(batch.FinalStep.State))
+			return cmp.Or(err, fmt.Errorf("%w: %s%s", errJobsFailed, cmp.Or(batch.Counts.String(), "no members"), step))
 		}
 		return err
 	})
@@ -225,7 +239,7 @@ func cancelBatchCommand(target *targetFlags) *cobra.Command {
 	var out output
 	var confirm confirmation
 	cmd := &cobra.Command{
-		Use: "cancel FLOW BATCH", Short: "Cancel a batch's unfinished jobs, and close it",
+		Use: "cancel FLOW BATCH", Short: "Cancel a batch's unfinished jobs and its final step, and close it",
 		Long:    "A submit or map that is still adding jobs stops with an error. One that begins later opens the batch again.",
 		Example: "  workpulling batches cancel orders may --note 'wrong file'",
 	}
@@ -234,7 +248,7 @@ func cancelBatchCommand(target *targetFlags) *cobra.Command {
 	note := noteFlag(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "count the jobs, and change nothing")
 	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) (err error) {
-		report := cancellation{Matched: int(batch.Counts.Stored), DryRun: *dryRun}
+		report := beginCancellation(cmd, selection.OfBatch(batch), *dryRun)
 		if report.Matched > 0 && !*dryRun {
 			if err := confirm.ask(cmd, fmt.Sprintf("Cancel the unfinished jobs (now %d) of batch %s?", report.Matched, batch.ID)); err != nil {
 				return err

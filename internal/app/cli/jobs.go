@@ -11,12 +11,13 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
+	"github.com/workpulling/workpulling/internal/app/selection"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 var (
-	unfinishedStates = []string{queue.StatusStored, "scheduled", "blocked", "runnable", "running", jobjson.StateRetrying}
+	unfinishedStates = []string{queue.StatusStored, "scheduled", "blocked", "runnable", "running", jobjson.StateRetrying, jobjson.StateHeld}
 	jobStates        = append(slices.Clone(unfinishedStates), queue.StatusConfirmed, "cancelled", queue.StatusDeadLettered, "dropped")
 )
 
@@ -88,6 +89,9 @@ func listJobsCommand(target *targetFlags) *cobra.Command {
 
   # The jobs that have failed and will run again, with the reason
   workpulling jobs list orders --state retrying
+
+  # The final steps that wait for a person, with the member that holds each
+  workpulling jobs list orders --state held
 
   # What one task has done in the last hour
   workpulling jobs list orders --type send_mail --since 1h
@@ -192,8 +196,18 @@ func resultCommand(target *targetFlags) *cobra.Command {
 // cancellation is the report of jobs cancel.
 type cancellation struct {
 	client.Cancellation
-	Matched int  `json:"matched"`
-	DryRun  bool `json:"dryRun,omitempty"`
+	// Matched includes the FinalSteps.
+	Matched    int  `json:"matched"`
+	FinalSteps int  `json:"finalSteps,omitempty"`
+	DryRun     bool `json:"dryRun,omitempty"`
+}
+
+// beginCancellation prints the warning that precedes the question and the report of a dry run.
+func beginCancellation(cmd *cobra.Command, count selection.Count, dryRun bool) cancellation {
+	if warning := count.CancelWarning(); warning != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), warning)
+	}
+	return cancellation{Matched: count.Jobs, FinalSteps: count.FinalSteps, DryRun: dryRun}
 }
 
 func (c cancellation) String() string {
@@ -232,7 +246,9 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 	var confirm confirmation
 	cmd := &cobra.Command{
 		Use: "cancel FLOW [ID...]", Short: "Cancel unfinished jobs", Args: usageArgs(cobra.MinimumNArgs(1)),
-		Long: "A waiting job never runs. The handler of a running job is told to stop, and the job is not retried.",
+		Long: `A waiting job never runs. The handler of a running job is told to stop, and the job is not retried.
+
+--all, and --batch-id without another filter, also cancel final steps. Cancelling only members of a batch leaves its step held.`,
 		Example: `  workpulling jobs cancel orders order-17
 
   # Stop a handler that does not react, by the pool's hangPolicy
@@ -250,7 +266,7 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 	confirm.add(cmd)
 	force := cmd.Flags().Bool("force", false, "apply the pool's hangPolicy to running handlers at once, which can restart workers; needs IDs")
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) (err error) {
-		ctx, ids, report := cmd.Context(), distinct(args[1:]), cancellation{DryRun: flags.dryRun}
+		ctx, ids := cmd.Context(), distinct(args[1:])
 		if err := cmp.Or(checkFilter(), flags.checkSelection(ids, filter != client.JobFilter{}, jobFilterFlags)); err != nil {
 			return err
 		}
@@ -266,10 +282,7 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		report.Matched = count.matched
-		if filter.State == jobjson.StateRetrying && count.maySucceed > 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), jobtext.MaySucceedWarning(count.maySucceed))
-		}
+		report := beginCancellation(cmd, count, flags.dryRun)
 		if report.Matched > 0 && !flags.dryRun {
 			what := plural(report.Matched, "job")
 			if len(ids) == 0 {
@@ -293,44 +306,39 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 	return cmd
 }
 
-// jobCount counts the jobs that a command is about to change.
-type jobCount struct {
-	matched, maySucceed int
-}
-
-func countJobs(cmd *cobra.Command, flow *client.Flow, filter client.JobFilter) (n jobCount, err error) {
+// countJobs shows the progress of a count.
+func countJobs(cmd *cobra.Command, flow *client.Flow, filter client.JobFilter, count selection.Counter) (selection.Count, error) {
 	line := newProgressLine(cmd)
-	_, err = eachPage(cmd.Context(), paging{}, filter, flow.Jobs, func(page client.Page[client.Job]) {
-		n.matched += len(page.Items)
-		for _, job := range page.Items {
-			if jobtext.MaySucceed(job) {
-				n.maySucceed++
-			}
-		}
-		line.show("Counting: " + plural(n.matched, "job"))
+	seen := 0
+	n, err := count(cmd.Context(), flow, filter, func(client.Job) bool {
+		seen++
+		line.show("Counting: " + plural(seen, "job"))
+		return true
 	})
 	line.clear()
 	lacksSource := filter.IDPrefix != "" && !strings.Contains(filter.IDPrefix, "|")
-	if err == nil && n.matched == 0 && lacksSource {
+	if err == nil && n.Jobs == 0 && lacksSource {
 		fmt.Fprintln(cmd.ErrOrStderr(), "--id-prefix must include the source, up to the | that `jobs list` shows in each id.")
 	}
 	return n, err
 }
 
 // countCancellable counts the jobs that match the filter, or checks that those with ids can be cancelled.
-func countCancellable(cmd *cobra.Command, flow *client.Flow, ids []string, filter client.JobFilter) (jobCount, error) {
+func countCancellable(cmd *cobra.Command, flow *client.Flow, ids []string, filter client.JobFilter) (selection.Count, error) {
 	if len(ids) == 0 {
-		return countJobs(cmd, flow, filter)
+		return countJobs(cmd, flow, filter, selection.ToCancel)
 	}
+	var jobs []client.Job
 	for _, id := range ids {
 		job, err := flow.Job(cmd.Context(), id)
 		if err != nil {
-			return jobCount{}, err
+			return selection.Count{}, err
 		} else if job.State != queue.StatusStored && job.State != "cancelled" {
-			return jobCount{}, fmt.Errorf("nothing was cancelled: job %q has already finished (%s)", job.ID, jobjson.Word(job.State))
+			return selection.Count{}, fmt.Errorf("nothing was cancelled: job %q has already finished (%s)", job.ID, jobjson.Word(job.State))
 		}
+		jobs = append(jobs, job)
 	}
-	return jobCount{matched: len(ids)}, nil
+	return selection.OfJobs(cmd.Context(), flow, jobs), nil
 }
 
 func cancelEach(ids []string, cancel func(id string) (client.Cancellation, error)) (total client.Cancellation, err error) {

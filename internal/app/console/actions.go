@@ -67,9 +67,11 @@ func act(r *http.Request, flow *client.Flow) (outcome, error) {
 	case "cancel-selected":
 		return cancelled(cancelSelected(ctx, r, flow))
 	case "retry-matching":
-		return retried(flow.RetryJobs(ctx, jobFilterOf(r).JobFilter, reason, nil))
+		counts, err := flow.RetryJobs(ctx, jobFilterOf(r).JobFilter, reason, nil)
+		return retried(r, counts, err)
 	case "retry-selected":
-		return retried(retrySelected(ctx, r, flow))
+		counts, err := retrySelected(ctx, r, flow)
+		return retried(r, counts, err)
 	case "redrive-selected":
 		return decideSelected(ctx, r, flow, "Redrove", flow.Redrive)
 	case "drop-selected":
@@ -109,12 +111,11 @@ func cancelled(c client.Cancellation, err error) (outcome, error) {
 	return counted(strings.Join(sentences, " "), c.Cancelled+c.Requested, err)
 }
 
-func retried(c client.RetryCounts, err error) (outcome, error) {
-	message := "Retried " + plural(c.Retried, "job") + "."
-	if err == nil && c.Retried < c.Matched {
-		message += " Left " + plural(c.Matched-c.Retried, "job") + " alone: " + jobtext.NotRetried + "."
+func retried(r *http.Request, c client.RetryCounts, err error) (outcome, error) {
+	if err != nil {
+		c.Matched = c.Retried // the others were not left alone on purpose
 	}
-	return counted(message, c.Retried, err)
+	return counted(jobtext.RetryOutcome(jobFilterOf(r).State, c), c.Retried, err)
 }
 
 // decide redrives or drops one dead letter, or those before a cut-off.

@@ -27,9 +27,7 @@ func (s *Server) batchView(r *http.Request) (string, any) {
 	filter := client.JobFilter{Batch: query.Get("id"), State: jobjson.CanonicalState(query.Get("state")), Key: query.Get("key"), Type: query.Get("type")}
 	page := batchPage{jobsPage: jobsPage{flowPage: s.flowPage(r, "batches"), Filter: jobFilter{filter}, Place: placeOf(r)}}
 	flow := s.client.Flow(page.Flow)
-	page.Batch = cached(r.Context(), s.cache, cacheKey{page.Flow, "batch", filter.Batch}, lookup, func(ctx context.Context) (client.Batch, error) {
-		return flow.Batch(ctx, filter.Batch)
-	})
+	page.Batch = s.readBatch(r, filter.Batch)
 	if page.Batch.Err != nil {
 		return "batch", page
 	}
@@ -39,6 +37,13 @@ func (s *Server) batchView(r *http.Request) (string, any) {
 		return jobjson.LostResults(counted), err
 	}).Value
 	return "batch", page
+}
+
+func (s *Server) readBatch(r *http.Request, id string) answer[client.Batch] {
+	name := r.PathValue("flow")
+	return cached(r.Context(), s.cache, cacheKey{name, "batch", id}, lookup, func(ctx context.Context) (client.Batch, error) {
+		return s.client.Flow(name).Batch(ctx, id)
+	})
 }
 
 // Link is like that of a jobsPage.

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
+	"github.com/workpulling/workpulling/internal/app/selection"
 	"github.com/workpulling/workpulling/internal/kube/access"
 )
 
@@ -72,14 +74,17 @@ func (p flowPage) Row(b client.Batch) batchRow {
 // Failed counts the dead letters, including those that were dropped.
 func (r batchRow) Failed() int64 { return r.Counts.DeadLettered + r.Counts.Dropped }
 
-// Tone is the class of the batch's badge, which is green only if every job has succeeded.
+// ToCancel counts the jobs that the cancellation of the batch ends.
+func (r batchRow) ToCancel() selection.Count { return selection.OfBatch(r.Batch) }
+
+// Tone is the class of the batch's badge, which is green only if every job and the final step have succeeded.
 func (r batchRow) Tone() string {
 	switch {
-	case r.State != "complete":
+	case jobtext.InProgress(r.Batch):
 		return "running"
 	case r.Failed() > 0:
 		return "Error"
-	case r.Counts.Confirmed < r.Total:
+	case !jobtext.Succeeded(r.Batch):
 		return "Warning"
 	}
 	return "OK"

@@ -39,14 +39,21 @@ func TestOnlyABatchThatHasSucceededLooksSo(t *testing.T) {
 	for name, c := range map[string]struct {
 		state  string
 		counts client.BatchCounts
+		step   string
 		badge  string
 	}{
-		"succeeded": {"complete", client.BatchCounts{Confirmed: 2}, `"badge OK">complete<`},
-		"failed":    {"complete", client.BatchCounts{DeadLettered: 1, Dropped: 1}, `"badge Error">complete, 2 failed<`},
-		"cancelled": {"complete", client.BatchCounts{Confirmed: 1, Cancelled: 1}, `"badge Warning">complete<`},
-		"closed":    {"closed", client.BatchCounts{Confirmed: 1, Stored: 1}, `"badge running">running<`},
+		"succeeded": {"complete", client.BatchCounts{Confirmed: 2}, "", `"badge OK">complete<`},
+		"failed":    {"complete", client.BatchCounts{DeadLettered: 1, Dropped: 1}, "", `"badge Error">complete, 2 failed<`},
+		"cancelled": {"complete", client.BatchCounts{Confirmed: 1, Cancelled: 1}, "", `"badge Warning">complete<`},
+		"closed":    {"closed", client.BatchCounts{Confirmed: 1, Stored: 1}, "", `"badge running">running<`},
+
+		"step succeeded": {"complete", client.BatchCounts{Confirmed: 2}, "confirmed", `"badge OK">complete<`},
+		"step runs":      {"complete", client.BatchCounts{Confirmed: 2}, "stored", `"badge running">finishing<`},
+		"step held":      {"complete", client.BatchCounts{Confirmed: 1, Cancelled: 1}, "held", `"badge Warning">held<`},
+		"step failed":    {"complete", client.BatchCounts{Confirmed: 2}, "dead-lettered", `"badge Warning">held<`},
+		"step cancelled": {"complete", client.BatchCounts{Confirmed: 2}, "cancelled", `"badge Warning">complete<`},
 	} {
-		row := flowPage{}.Row(client.Batch{State: c.state, Total: 2, Counts: c.counts})
+		row := flowPage{}.Row(client.Batch{State: c.state, Total: 2, Counts: c.counts, FinalStep: client.FinalStep{State: c.step}})
 		if got := htmlOf(t, "batch-state", row); !strings.Contains(got, c.badge) {
 			t.Errorf("%s: got %s, want %s", name, got, c.badge)
 		}

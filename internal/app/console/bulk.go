@@ -1,17 +1,20 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
+	"github.com/workpulling/workpulling/internal/app/selection"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
@@ -37,37 +40,40 @@ type question struct {
 
 // bulkAction is what a question offers to do with all matching jobs.
 type bulkAction struct {
-	// name starts the names of the actions. verb and participle are for the reader.
-	name, verb, participle string
-	consequence            string
+	// name starts the names of the actions. The other fields are for the reader.
+	name, participle        string
+	Verb, Noun, Consequence string
 }
 
 var (
-	cancelAll = bulkAction{"cancel", "Cancel", "cancelled", "A cancelled job never runs again."}
-	retryAll  = bulkAction{"retry", "Retry", "retried", "Each job's back-off ends. Keys, limits and a delay that its handler asked for still apply."}
+	cancelAll  = bulkAction{"cancel", "cancelled", "Cancel", "job", "A cancelled job never runs again."}
+	retryAll   = bulkAction{"retry", "retried", "Retry", "job", "Each job's back-off ends. Keys, limits and a delay that its handler asked for still apply."}
+	releaseAll = bulkAction{"retry", "released", "Release", "final step", jobtext.StepReleased}
 )
 
-func (s *Server) serveQuestion(action bulkAction) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		name, filter := r.PathValue("flow"), jobFilterOf(r)
-		var sequences []int64
-		maySucceed := 0
-		err := walk(0, func(after int64) (client.Page[client.Job], error) {
-			return s.client.Flow(name).Jobs(r.Context(), filter.JobFilter, after, scanPageSize)
-		}, func(job client.Job) bool {
-			sequences = append(sequences, job.Sequence)
-			if jobtext.MaySucceed(job) {
-				maySucceed++
-			}
-			return len(sequences) <= maxCounted
-		})
-		q := action.question(name, filter, sequences)
-		cancelsRetries := action == cancelAll && filter.State == jobjson.StateRetrying
-		if cancelsRetries && maySucceed > 0 {
-			q.Consequence = jobtext.MaySucceedWarning(maySucceed) + " " + q.Consequence
-		}
-		respond(w, q, err)
-	}
+// retryActions have what a retry means for the states that offer one.
+var retryActions = map[string]bulkAction{jobjson.StateRetrying: retryAll, jobjson.StateHeld: releaseAll}
+
+func (s *Server) serveCancelQuestion(w http.ResponseWriter, r *http.Request) {
+	q, count, err := s.ask(r, cancelAll, selection.ToCancel)
+	q.Consequence = strings.TrimSpace(count.CancelWarning() + " " + q.Consequence)
+	respond(w, q, err)
+}
+
+func (s *Server) serveRetryQuestion(w http.ResponseWriter, r *http.Request) {
+	q, _, err := s.ask(r, cmp.Or(retryActions[jobFilterOf(r).State], retryAll), selection.Matching)
+	respond(w, q, err)
+}
+
+// ask counts the jobs of the request's filter.
+func (s *Server) ask(r *http.Request, action bulkAction, counter selection.Counter) (question, selection.Count, error) {
+	name, filter := r.PathValue("flow"), jobFilterOf(r)
+	var sequences []int64
+	count, err := counter(r.Context(), s.client.Flow(name), filter.JobFilter, func(job client.Job) bool {
+		sequences = append(sequences, job.Sequence)
+		return len(sequences) <= maxCounted
+	})
+	return action.question(name, filter, sequences), count, err
 }
 
 // question offers to act on exactly the counted jobs. If there are too many, it leaves the
@@ -90,13 +96,13 @@ func (a bulkAction) question(flow string, filter jobFilter, sequences []int64) q
 	}
 	switch n := len(sequences); {
 	case n > maxCounted:
-		q.Question, q.Action = a.verb+" at least "+plural(maxCounted, "job")+" of "+flow+"?", filter.Link(flow, a.name+"-matching")
+		q.Question, q.Action = a.Verb+" at least "+plural(maxCounted, a.Noun)+" of "+flow+"?", filter.Link(flow, a.name+"-matching")
 		q.Consequence = "Counting stopped there. Every matching job is " + a.participle + ", including those that arrive before this ends."
 	case n > 0:
-		q.Question, q.Action = a.verb+" "+plural(n, "job")+" of "+flow+"?", filter.Link(flow, a.name+"-selected")
+		q.Question, q.Action = a.Verb+" "+plural(n, a.Noun)+" of "+flow+"?", filter.Link(flow, a.name+"-selected")
 		q.Consequence, q.Sequences = "This includes the jobs on other pages, but none that arrives from now on.", sequences
 	}
-	q.Consequence += " " + a.consequence
+	q.Consequence += " " + a.Consequence
 	return q
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/base/textenc"
@@ -58,6 +59,9 @@ func (s *Server) editFormView(r *http.Request) (string, any) {
 		job, err := flow.Job(ctx, id)
 		if err != nil {
 			return draft{}, err
+		}
+		if job.State == "confirmed" && jobtext.IsFinalStep(job.ID) {
+			return draft{}, &client.Error{Kind: client.ErrConflict, Message: jobtext.StepNotCopied}
 		}
 		event, err := flow.Event(ctx, job)
 		if err == nil && job.State == "confirmed" {

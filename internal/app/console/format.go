@@ -3,11 +3,15 @@ package console
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 )
 
 var english = message.NewPrinter(language.English)
@@ -58,5 +62,9 @@ var (
 // shortID leaves out the parts of an id that no person chose. It keeps the end of a UUID too, because the
 // SDKs' ids begin with the time.
 func shortID(id string) string {
+	if batch, isStep := strings.CutPrefix(id, waits.FinalStepPrefix); isStep {
+		_, name, _ := strings.Cut(batch, batches.Separator)
+		return "final step of " + shortID(name)
+	}
 	return longHex.ReplaceAllString(accountScope.ReplaceAllString(id, ""), "$1…$2")
 }

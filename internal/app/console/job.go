@@ -28,6 +28,19 @@ type jobPage struct {
 	ID       string
 	Job      answer[client.Job]
 	Timeline []timelineEntry
+	// Step is the final step of the job's batch, which can be the job itself.
+	Step client.FinalStep
+}
+
+// StepWarning says what cancelling the job means for a final step, or is empty.
+func (p jobPage) StepWarning() string {
+	switch {
+	case jobtext.IsFinalStep(p.Job.Value.ID):
+		return jobtext.StepCancelled
+	case jobtext.Unreleased(p.Step):
+		return jobtext.MemberCancelled
+	}
+	return ""
 }
 
 func (s *Server) jobView(r *http.Request) (string, any) {
@@ -37,6 +50,9 @@ func (s *Server) jobView(r *http.Request) (string, any) {
 		return flow.Job(ctx, id)
 	})
 	page.Timeline = timelineOf(page.Job.Value)
+	if batch := page.Job.Value.Batch; batch != "" {
+		page.Step = s.readBatch(r, batch).Value.FinalStep
+	}
 	return "job", page
 }
 

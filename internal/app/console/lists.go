@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	unfinishedStates = []string{"stored", "running", "runnable", "blocked", "scheduled", jobjson.StateRetrying}
+	unfinishedStates = []string{"stored", "running", "runnable", "blocked", "scheduled", jobjson.StateRetrying, jobjson.StateHeld}
 	// jobStates are the filters of the list of jobs.
 	jobStates = slices.Concat(unfinishedStates, []string{"confirmed", "cancelled", "dead-lettered"})
 )
@@ -33,10 +33,12 @@ type jobsPage struct {
 	Jobs   answer[client.Page[client.Job]]
 }
 
-// States returns the states to choose from. Only a batch has jobs whose outcome is unknown.
+// States returns the states to choose from. Only a batch has jobs whose outcome is unknown, and
+// only the flow's list has final steps.
 func (p jobsPage) States() []string {
 	if p.Filter.Batch != "" {
-		return slices.Concat(jobStates, []string{"dropped", "unknown"})
+		states := slices.Concat(jobStates, []string{"dropped", "unknown"})
+		return slices.DeleteFunc(states, func(state string) bool { return state == jobjson.StateHeld })
 	}
 	return jobStates
 }
@@ -44,8 +46,8 @@ func (p jobsPage) States() []string {
 // Unfinished reports whether the filter selects jobs that can be cancelled.
 func (p jobsPage) Unfinished() bool { return slices.Contains(unfinishedStates, p.Filter.State) }
 
-// RetryConsequence is what the question about the selected jobs says.
-func (jobsPage) RetryConsequence() string { return retryAll.consequence }
+// Retry returns the action that retries the listed jobs, or the zero value.
+func (p jobsPage) Retry() bulkAction { return retryActions[p.Filter.State] }
 
 // IncompleteNotice is shown above a list that evictions have affected.
 func (jobsPage) IncompleteNotice() string { return jobjson.IncompleteList }

@@ -40,23 +40,31 @@ func proseOf(flow string, d client.Diagnosis) []span {
 	return append(spans, span{Text: "."})
 }
 
-// bulkCommand matches a command for retrying jobs, and captures its verb and its task.
-var bulkCommand = regexp.MustCompile(`^workpulling jobs (list|retry|cancel) \S+ --state retrying(?: --type '([^']*)'(?: |$))?`)
+// bulkCommand matches a command for retrying jobs or held steps, and captures its verb, state and task.
+var bulkCommand = regexp.MustCompile(`^workpulling jobs (list|retry|cancel) \S+ --state (retrying|held)(?: --type '([^']*)'(?: |$))?`)
 
-var bulkLinks = map[string]string{"list": "the Retrying tab", "retry": "its button Retry all", "cancel": "its button Cancel all"}
+// bulkLinks are by the verb and the state of a bulkCommand.
+var bulkLinks = map[string]string{
+	"list retrying": "the Retrying tab", "retry retrying": "its button Retry all", "cancel retrying": "its button Cancel all",
+	"list held": "the Held tab", "retry held": "Release all on the Held tab", "cancel held": "Cancel all on the Held tab",
+}
 
 func linkToPage(flow string, d client.Diagnosis, s span) span {
 	if match := bulkCommand.FindStringSubmatch(s.Text); s.Code && match != nil {
-		return span{Text: bulkLinks[match[1]], Link: link(flow, "jobs", "state", "retrying", "type", match[2], "key", d.Key)}
+		verb, state, task := match[1], match[2], match[3]
+		return span{Text: bulkLinks[verb+" "+state], Link: link(flow, "jobs", "state", state, "type", task, "key", d.Key)}
 	}
 	for _, p := range commandPages {
-		if s.Code && strings.Contains(s.Text+" ", "workpulling "+p.command+" "+flow+" ") {
-			var filter []string
-			if p.page == "jobs" {
-				filter = []string{"state", flowstate.JobState(d.Reason), "key", d.Key}
-			}
-			return span{Text: p.text, Link: link(flow, p.page, filter...)}
+		if !s.Code || !strings.Contains(s.Text+" ", "workpulling "+p.command+" "+flow+" ") {
+			continue
 		}
+		switch {
+		case p.command == "jobs retry" && d.Job != "":
+			return span{Text: p.text, Link: link(flow, "job", "id", d.Job)}
+		case p.page == "jobs":
+			return span{Text: p.text, Link: link(flow, p.page, "state", flowstate.JobState(d.Reason), "key", d.Key)}
+		}
+		return span{Text: p.text, Link: link(flow, p.page)}
 	}
 	return s
 }

@@ -21,6 +21,8 @@ func TestDiagnosisLinksToPages(t *testing.T) {
 			Cause: "Keys fail", Remedy: "find them with `kubectl workpulling jobs list f -n shop`",
 		},
 		`Stuck; see <a href="/flows/f/dead-letters">the list of dead letters</a>.`: {Cause: "Stuck", Remedy: "see `workpulling dead-letters list f`"},
+		`Held; use <a href="/flows/f/job?id=s">Run now on the job&#39;s page</a>.`: {Job: "s", Cause: "Held", Remedy: "use `workpulling jobs retry f 's'`"},
+		`Held; see <a href="/flows/f/jobs?state=held">the Held tab</a>.`:           {Job: "s", Cause: "Held", Remedy: "see `workpulling jobs list f --state held`"},
 		`Stuck; read <code>workpulling logs f</code>.`:                             {Cause: "Stuck", Remedy: "read `workpulling logs f`"},
 		`The app said <code>workpulling jobs list f</code>.`:                       {Cause: "The app said `workpulling jobs list f`"},
 		`Job <a href="/flows/f/job?id=a%22b">&#34;a\&#34;b&#34;</a> is slow.`:      {Reason: v1alpha1.ReasonJobTimesOut, Job: `a"b`, Cause: `Job "a\"b" is slow`},

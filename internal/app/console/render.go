@@ -29,6 +29,7 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	"readable": jobjson.Readable, "state": jobjson.Word, "shortID": shortID, "retrying": jobtext.Retrying,
 	"failure": jobtext.Failure, "group": jobtext.Group, "warning": jobtext.Warning, "waitsFor": jobtext.WaitsFor,
 	"logGap": jobtext.LogGap, "missingLogs": jobtext.MissingLogs, "toEmpty": jobtext.SecondsToEmpty, "spans": spansOf,
+	"isFinalStep": jobtext.IsFinalStep, "waitsForBatch": jobtext.WaitsForBatch, "stepReleased": func() string { return jobtext.StepReleased },
 	"depth": func(n *int64) string { return formatNumber(*n) },
 	// checksum gives an element an id, by which it keeps the focus when its list changes.
 	"checksum": func(s string) uint32 { return crc32.ChecksumIEEE([]byte(s)) },

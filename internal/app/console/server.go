@@ -125,8 +125,8 @@ func (s *Server) handler() http.Handler {
 	mux.Handle("GET /view/flows/{flow}/edit-form", s.requireToken(view(s.editFormView)))
 	mux.Handle("GET /download/flows/{flow}/{part}", s.requireToken(http.HandlerFunc(s.serveDownload)))
 	mux.Handle("GET /download/flows/{flow}/batch", s.requireToken(http.HandlerFunc(s.serveBatchResults)))
-	mux.Handle("GET /question/flows/{flow}/cancel", s.requireToken(s.serveQuestion(cancelAll)))
-	mux.Handle("GET /question/flows/{flow}/retry", s.requireToken(s.serveQuestion(retryAll)))
+	mux.Handle("GET /question/flows/{flow}/cancel", s.requireToken(http.HandlerFunc(s.serveCancelQuestion)))
+	mux.Handle("GET /question/flows/{flow}/retry", s.requireToken(http.HandlerFunc(s.serveRetryQuestion)))
 	mux.Handle("POST /action/flows/{flow}/{action}", s.requireToken(http.HandlerFunc(s.serveAction)))
 	return requireSameOrigin(mux)
 }

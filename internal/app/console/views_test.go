@@ -31,8 +31,9 @@ func pagesWith(text string) map[string]any {
 	}
 	page := flowPage{Flow: "a", Status: answer[flowStatus]{Value: flowStatus{Status: status}}}
 	job := client.Job{
-		ID: text, Type: text, State: "stored", Phase: "running", Key: text + "2", Batch: text, Worker: text, Reason: text, Progress: client.Progress{Message: text},
-		History: []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}, {Log: &jobjson.Log{Text: text, NotKept: text}}},
+		ID: text, Type: text, State: "stored", Phase: "running", Key: text + "2", Batch: text, Worker: text, Reason: text, BlockedBy: strings.ReplaceAll(text, "`", ""),
+		Progress: client.Progress{Message: text},
+		History:  []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}, {Log: &jobjson.Log{Text: text, NotKept: text}}},
 	}
 	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1, Failing: true}}}}
 	overview.addWorkers(status.Live.Workers)
@@ -46,13 +47,14 @@ func pagesWith(text string) map[string]any {
 	batches := batchesPage{flowPage: page}
 	batches.Batches.Value.Items = []client.Batch{{ID: text, Name: text, State: "open", Total: 2, Counts: client.BatchCounts{Stored: 1, DeadLettered: 1}}}
 	batches.Batches.Value.Items[0].Blocked, batches.Batches.Value.Items[0].Warning = text, text
+	batches.Batches.Value.Items[0].FinalStep = client.FinalStep{ID: text, State: "held", HeldBy: text, HeldByState: "cancelled"}
 	batch := batchPage{jobsPage: jobs, Batch: answer[client.Batch]{Value: batches.Batches.Value.Items[0]}}
 	form := editForm{Flow: "a"}
 	form.Value.Event = client.Event{Submission: client.Submission{ContentType: text, Key: text}, Attributes: map[string]string{text: text}}
 	return map[string]any{
 		"batches": batches, "batch": batch, "edit-form": form,
 		"frame": text, "flows": answer[[]client.Status]{Value: []client.Status{status}}, "overview": overview, "jobs": jobs,
-		"job": jobPage{page, text, answer[client.Job]{Value: job}, timelineOf(job)}, "dead-letters": letters,
+		"job": jobPage{flowPage: page, ID: text, Job: answer[client.Job]{Value: job}, Timeline: timelineOf(job)}, "dead-letters": letters,
 		"problem": &client.Error{Kind: client.ErrForbidden, Message: text},
 		"content": contentPage{answer: answer[preview]{Value: previewOf(client.Content{ContentType: text, Body: []byte("x" + text)})}},
 	}
