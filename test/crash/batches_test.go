@@ -37,9 +37,13 @@ const (
 
 // TestBatchesSurviveKills kills producers and their database while clients submit, close, correct and
 // redrive batches. Half of those have a final step.
-func TestBatchesSurviveKills(t *testing.T) {
+func TestBatchesSurviveKills(t *testing.T) { killUnderBatches(t, 0) }
+
+// killUnderBatches takes the batchLedger's retention.
+func killUnderBatches(t *testing.T, retention time.Duration) {
+	t.Helper()
 	t.Run("Local", func(t *testing.T) {
-		ledger := newBatchLedger(t)
+		ledger := newBatchLedger(t, retention)
 		ctx, bed := newBed(t, Options{Flow: ledger.prepare})
 		chaos := &Chaos{Bed: bed, Say: t.Logf}
 		ledger.run(ctx, t, bed, func(ctx context.Context) error {
@@ -47,7 +51,7 @@ func TestBatchesSurviveKills(t *testing.T) {
 		})
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {
-		ledger := newBatchLedger(t)
+		ledger := newBatchLedger(t, retention)
 		ctx, bed, server, _ := newSharedBed(t, ledger.prepare)
 		chaos := &Chaos{Bed: bed, Say: t.Logf, Database: restarts(server)}
 		weights := Weights{{KillActive, 12}, {KillStandby, 4}, {KillDatabase, 3}, {KillEverything, 1}}
@@ -60,6 +64,12 @@ type batchLedger struct {
 	load       *prober.Load // only for its address and credentials
 	callback   string
 	calledBack sync.Map // of completion
+	// retention is that of the results, or 0 for the default, which outlasts the run. With a short one,
+	// every batch has a final step, because nothing else keeps its results for a check.
+	retention time.Duration
+	// stepURL and a batch's name make the payload of its final step. byName has each *batchRecord with a step.
+	stepURL string
+	byName  sync.Map
 	// unanswered counts the rows that were stored although their only request had no answer.
 	unanswered atomic.Int64
 }
@@ -80,6 +90,9 @@ type batchRecord struct {
 	completions []completion
 	// step is the answer to the first submission of the final step, if the batch has one.
 	step storedJob
+	// seen has what each run of the step has read, as resultsOf returns it.
+	mu   sync.Mutex
+	seen []map[string]string
 }
 
 type storedJob struct {
@@ -87,9 +100,9 @@ type storedJob struct {
 	Sequence int64  `json:"sequence"`
 }
 
-func newBatchLedger(t *testing.T) *batchLedger {
+func newBatchLedger(t *testing.T, retention time.Duration) *batchLedger {
 	t.Helper()
-	l := &batchLedger{}
+	l := &batchLedger{retention: retention}
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var c completion
 		if err := json.NewDecoder(r.Body).Decode(&c); err != nil {
@@ -100,12 +113,16 @@ func newBatchLedger(t *testing.T) *batchLedger {
 	}))
 	t.Cleanup(receiver.Close)
 	l.callback = receiver.URL
+	steps := httptest.NewServer(http.HandlerFunc(l.readAsStep))
+	t.Cleanup(steps.Close)
+	l.stepURL = steps.URL + "/"
 	return l
 }
 
 func (l *batchLedger) prepare(flow *v1alpha1.WorkPullingFlow) {
 	prober.UseFeatures(flow, l.callback)
 	flow.Spec.Callback.Events = v1alpha1.CallbackEventsBatches
+	flow.Spec.Results.RetentionSeconds = int32(l.retention / time.Second)
 }
 
 // run works on batches while the faults last, and checks each again after a last kill.
@@ -121,7 +138,7 @@ func (l *batchLedger) run(ctx context.Context, t *testing.T, bed *Bed, faults fu
 		clients.Go(func() {
 			for n := 0; !enough.Load(); n++ {
 				b := &batchRecord{name: fmt.Sprintf("client%d-%d", c, n)}
-				if err := l.work(ctx, b, c%4 == 0, c%2 == n%2); err != nil {
+				if err := l.work(ctx, b, c%4 == 0, c%2 == n%2 || l.retention > 0); err != nil {
 					t.Errorf("batch %s: %v", b.name, err)
 					return
 				}
@@ -141,7 +158,11 @@ func (l *batchLedger) run(ctx context.Context, t *testing.T, bed *Bed, faults fu
 	}
 	all, runs := slices.Concat(records[:]...), prober.Runs(ledgers)
 	for _, b := range all {
-		if err := errors.Join(l.checkMembers(ctx, b), l.checkCallbacks(ctx, b), b.checkOrder(runs), b.checkFinalStep(runs)); err != nil {
+		var membersErr error
+		if l.retention == 0 { // otherwise the batch has gone with its results
+			membersErr = l.checkMembers(ctx, b)
+		}
+		if err := errors.Join(membersErr, l.checkCallbacks(ctx, b), b.checkOrder(runs), b.checkFinalStep(runs)); err != nil {
 			t.Errorf("batch %s: %v", b.name, err)
 		}
 	}
@@ -159,6 +180,9 @@ func (l *batchLedger) work(ctx context.Context, b *batchRecord, replaceByName, f
 		b.rows[i] = prober.Job{EventID: fmt.Sprintf("%s+%d", b.name, i), Payload: fmt.Append(nil, b.name, " row ", i)}
 		header := b.header(i)
 		header.Set("Workpulling-Batch", b.name)
+		if finalStep {
+			header.Set("Workpulling-Fan-Out", "true")
+		}
 		if i == 0 || i == redrivenRow {
 			header.Set("Workpulling-Expires", "2020-01-01T00:00:00Z")
 		}
@@ -175,6 +199,7 @@ func (l *batchLedger) work(ctx context.Context, b *batchRecord, replaceByName, f
 	closeBatch := l.closeBatch
 	if finalStep {
 		closeBatch = l.submitFinalStep
+		l.byName.Store(b.name, b)
 	}
 	if err := repeat(ctx, func() error { return closeBatch(ctx, b) }); err != nil {
 		return err
@@ -185,64 +210,27 @@ func (l *batchLedger) work(ctx context.Context, b *batchRecord, replaceByName, f
 	if replaceByName {
 		header.Set("Workpulling-Batch", b.name)
 	}
-	if err := l.revive(ctx, b.rows[0], func() error { return l.ask(ctx, http.MethodPost, "jobs", header, b.rows[0].Payload, nil) }); err != nil {
+	replace := func() error { return l.ask(ctx, http.MethodPost, "jobs", header, b.rows[0].Payload, nil) }
+	if err := l.change(ctx, b.rows[0], prober.StateDeadLettered, replace); err != nil {
 		return err
 	}
 	if err := l.awaitCompletion(ctx, b, 1); err != nil {
 		return err
 	}
+	if l.retention > 0 {
+		return l.holdPastRetention(ctx, b)
+	}
 	redrive := func() error { return l.ask(ctx, http.MethodPost, "batches/"+b.name+"/redrive", nil, nil, nil) }
-	if err := l.revive(ctx, b.rows[redrivenRow], redrive); err != nil {
+	if err := l.change(ctx, b.rows[redrivenRow], prober.StateDeadLettered, redrive); err != nil {
 		return err
 	}
 	if err := l.awaitCompletion(ctx, b, 0); err != nil || !finalStep {
 		return err
 	}
-	return l.awaitFinalStep(ctx, b)
-}
-
-// submitFinalStep closes a batch. Each repeat must find the job that the first request has stored.
-func (l *batchLedger) submitFinalStep(ctx context.Context, b *batchRecord) error {
-	var step storedJob
-	header := http.Header{"Idempotency-Key": {"then"}, "Workpulling-After": {b.name}}
-	if err := l.ask(ctx, http.MethodPost, "jobs", header, []byte(b.name), &step); err != nil {
+	if err := l.awaitFinalStep(ctx, b); err != nil {
 		return err
 	}
-	if b.step != (storedJob{}) && step != b.step {
-		return fmt.Errorf("its final step was stored as %+v, and again as %+v", b.step, step)
-	}
-	b.step = step
-	b.closedWith = batchRows
-	return nil
-}
-
-// awaitFinalStep waits for the step's success, and then repeats its submission, as a parent's next attempt may.
-func (l *batchLedger) awaitFinalStep(ctx context.Context, b *batchRecord) error {
-	return repeat(ctx, func() error {
-		var step jobjson.Job
-		if err := l.ask(ctx, http.MethodGet, "jobs/"+url.PathEscape(b.step.ID), nil, nil, &step); err != nil {
-			return err
-		}
-		if step.State != prober.StateConfirmed {
-			return fmt.Errorf("%w: its final step is %s, and waits for %q", errTryAgain, step.State, step.BlockedBy)
-		}
-		return l.submitFinalStep(ctx, b)
-	})
-}
-
-// checkFinalStep checks that the step has run, and only after every member had succeeded.
-func (b *batchRecord) checkFinalStep(runs map[string][]prober.Run) error {
-	if b.step.ID == "" {
-		return nil
-	}
-	step := runs[b.step.ID]
-	for i, row := range &b.rows {
-		member := runs[row.MessageID()]
-		if len(step) == 0 || !slices.ContainsFunc(member, func(r prober.Run) bool { return r.Good() && r.Ended <= step[0].Began }) {
-			return fmt.Errorf("its final step ran as %+v, and row %d as %+v", step, i, member)
-		}
-	}
-	return nil
+	return repeat(ctx, func() error { return l.submitFinalStep(ctx, b) }) // as a parent's next attempt may
 }
 
 func (b *batchRecord) header(row int) http.Header {
@@ -262,19 +250,19 @@ func (l *batchLedger) closeBatch(ctx context.Context, b *batchRecord) error {
 	return err
 }
 
-// revive waits until a job is a dead letter, and sends a request that makes it run. It repeats the
+// change waits until a job is in a state, and sends a request that ends that state. It repeats the
 // request only if that had no effect, so the flow has to complete one that a kill has interrupted.
-func (l *batchLedger) revive(ctx context.Context, job prober.Job, request func() error) error {
+func (l *batchLedger) change(ctx context.Context, job prober.Job, from string, request func() error) error {
 	sent := false
 	return repeat(ctx, func() error {
 		switch state, err := l.stateOf(ctx, job); {
 		case err != nil:
 			return err
-		case state == prober.StateDeadLettered:
+		case state == from:
 			sent = true
 			return request()
 		case !sent:
-			return fmt.Errorf("%w: %s is %s, and no dead letter", errTryAgain, job.EventID, state)
+			return fmt.Errorf("%w: %s is %s, not %s", errTryAgain, job.EventID, state, from)
 		}
 		return nil
 	})
@@ -304,7 +292,7 @@ func (l *batchLedger) awaitCompletion(ctx context.Context, b *batchRecord, deadL
 
 // checkMembers compares a batch with the jobs that the queue has stored under its name.
 func (l *batchLedger) checkMembers(ctx context.Context, b *batchRecord) error {
-	want, got := map[string]string{}, map[string]string{}
+	want := map[string]string{}
 	for i, row := range &b.rows {
 		if !b.answered[i] {
 			err := repeat(ctx, func() error { return l.ask(ctx, http.MethodGet, pathOf(row), nil, nil, nil) })
@@ -316,14 +304,14 @@ func (l *batchLedger) checkMembers(ctx context.Context, b *batchRecord) error {
 			}
 			l.unanswered.Add(1)
 		}
-		want[row.MessageID()] = prober.StateConfirmed + " " + row.SHA256()
+		want[row.MessageID()] = successOf(row)
 	}
-	var page jobjson.Page[jobjson.BatchResult]
-	if err := repeat(ctx, func() error { return l.ask(ctx, http.MethodGet, "batches/"+b.name+"/results", nil, nil, &page) }); err != nil {
+	var got map[string]string
+	if err := repeat(ctx, func() (err error) {
+		got, err = l.resultsOf(ctx, b)
 		return err
-	}
-	for _, r := range page.Items {
-		got[r.ID] += r.State + " " + r.Result + r.Error
+	}); err != nil {
+		return err
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		return fmt.Errorf("states and results (-want +got)\n%s", diff)
@@ -336,6 +324,19 @@ func (l *batchLedger) checkMembers(ctx context.Context, b *batchRecord) error {
 	}
 	return nil
 }
+
+// resultsOf returns the state and the result of each member, by its id.
+func (l *batchLedger) resultsOf(ctx context.Context, b *batchRecord) (map[string]string, error) {
+	var page jobjson.BatchResults
+	err := l.ask(ctx, http.MethodGet, "batches/"+b.name+"/results", nil, nil, &page)
+	results := map[string]string{}
+	for _, r := range page.Items {
+		results[r.ID] += r.State + " " + r.Result + r.Error
+	}
+	return results, err
+}
+
+func successOf(row prober.Job) string { return prober.StateConfirmed + " " + row.SHA256() }
 
 func (l *batchLedger) checkCallbacks(ctx context.Context, b *batchRecord) error {
 	return repeat(ctx, func() error {

@@ -156,7 +156,7 @@ func (b *Bed) rights(ctx context.Context) error {
 		b.env.Client.Create(ctx, roles[0]),
 		b.env.Client.Create(ctx, &corev1.ServiceAccount{ObjectMeta: meta}),
 		b.env.Client.Create(ctx, &rbacv1.Role{ObjectMeta: meta, Rules: []rbacv1.PolicyRule{{
-			APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"workpullingflows/jobs"}, Verbs: []string{"create", "get", "list", "update"},
+			APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"workpullingflows/jobs"}, Verbs: []string{"create", "get", "list", "update", "delete"},
 		}}}),
 		b.env.Client.Create(ctx, &rbacv1.RoleBinding{
 			ObjectMeta: meta, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: submitter},

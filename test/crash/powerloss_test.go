@@ -28,7 +28,7 @@ const (
 // TestBatchesSurvivePowerLoss is TestBatchesSurviveKills on a volume that forgets, at each kill,
 // whatever was not synced.
 func TestBatchesSurvivePowerLoss(t *testing.T) {
-	disk, ledger := newLoopDisk(t), newBatchLedger(t)
+	disk, ledger := newLoopDisk(t), newBatchLedger(t, 0)
 	ctx, bed := newBed(t, Options{Flow: ledger.prepare}, func(dir string) { disk.mountAt(t, filepath.Join(dir, "p", "claims")) })
 	losses := 0
 	ledger.run(ctx, t, bed, func(ctx context.Context) error {

@@ -24,12 +24,12 @@ const uniqueLength = 2 * time.Minute
 // producers, workers and the database are killed.
 func TestUniqueCallsSurviveKills(t *testing.T) {
 	t.Run("Local", func(t *testing.T) {
-		ledger := newBatchLedger(t)
+		ledger := newBatchLedger(t, 0)
 		ctx, bed := newBed(t, Options{Flow: ledger.prepare})
 		ledger.runUnique(ctx, t, &Chaos{Bed: bed, Say: t.Logf}, Weights{{KillActive, 6}, {KillWorker, 3}, {KillEverything, 1}})
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {
-		ledger := newBatchLedger(t)
+		ledger := newBatchLedger(t, 0)
 		ctx, bed, server, _ := newSharedBed(t, ledger.prepare)
 		weights := Weights{{KillActive, 10}, {KillStandby, 3}, {KillWorker, 4}, {KillDatabase, 2}, {KillEverything, 1}}
 		ledger.runUnique(ctx, t, &Chaos{Bed: bed, Say: t.Logf, Database: restarts(server)}, weights)

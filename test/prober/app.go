@@ -11,12 +11,14 @@ import (
 	"io"
 	mathrand "math/rand/v2"
 	"net/http"
+	"net/url"
 	"os"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 )
 
 // Environment of the app: EnvApp is where it listens, EnvLedger its file.
@@ -120,11 +122,25 @@ func (a *app) ServeHTTP(answer http.ResponseWriter, request *http.Request) {
 		http.Error(answer, "the sidecar does not answer", http.StatusServiceUnavailable)
 		return
 	}
+	if request.Header.Get(waits.FinalStepHeader) != "" && !reportStep(ctx, string(body)+"?step="+url.QueryEscape(id)) {
+		answer.Header().Set("Retry-After", "1") // an outage of the flow uses no attempt
+		http.Error(answer, "the batch's results were not checked", http.StatusServiceUnavailable)
+		return
+	}
 	if err := a.run(ctx, request, start, conduct); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1) // an app without a ledger proves nothing
 	}
 	conduct.answerWith(answer, start.SHA256)
+}
+
+// reportStep calls the URL that is the payload of a final step. The test then reads the batch's
+// results while the step runs, because the app has no right to.
+func reportStep(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, HandlerTimeout/2)
+	defer cancel()
+	status, _, err := exchange(ctx, http.DefaultClient, http.MethodPost, address, "", "")
+	return err == nil && good(status)
 }
 
 // run is one run: its start and its end are in the ledger before the sidecar gets an answer.
