@@ -46,7 +46,7 @@ type Batch struct {
 // FinalStep describes the job that runs after a batch.
 type FinalStep struct {
 	ID string
-	// State is StepWaiting or StepHeld until the step is released, and then that of its job.
+	// State is one of the Step constants until the step is released, and then that of its job.
 	State State
 	// HeldBy is the ID of the first member that holds the step.
 	HeldBy string
@@ -55,7 +55,8 @@ type FinalStep struct {
 // The states of a final step that is not released.
 const (
 	StepWaiting State = "waiting" // waits for members that have not finished
-	StepHeld    State = "held"    // a member has ended without success; RunNow releases the step
+	StepHeld    State = "held"    // a member has ended without success, or was not repeated; RunNow releases the step
+	StepMissing State = "missing" // the submitter has stopped before it stored the step
 )
 
 // BatchResult is the outcome of one job of a batch.

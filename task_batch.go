@@ -46,7 +46,8 @@ const parentPause = 5 * time.Second
 // Batch stores a job for each input, and the final step. It does not wait for them. After an error, the
 // batch has only its Name.
 //
-// In a task, a later attempt's equal call stores nothing twice. Return the error: it delays the task after 5 s
+// In a task, a later attempt's equal call stores nothing twice; if it leaves out earlier inputs, the final step is held.
+// Return the error: it delays the task after 5 s
 // without progress, so that members get its slot, and rejects it if the batch cannot take a member.
 //
 // Elsewhere, it fails after CreditWait without progress. Each call makes a new batch, unless it has the
@@ -96,7 +97,7 @@ func (t Task[In, Out]) batchInTask(ctx context.Context, to BatchSubmitter, attem
 	switch {
 	case errors.Is(err, ErrConflict):
 		err = Reject(fmt.Errorf("an earlier run of this job has made its batch of task %q with other members; "+
-			"give each call its own Name, such as one for each page: %w", t.name, err))
+			"keep their inputs equal in every run, or give each call its own Name, such as one for each page: %w", t.name, err))
 	case errors.Is(err, ErrCancelled):
 		err = Reject(fmt.Errorf("this job's batch of task %q was cancelled, so it takes no more members: %w", t.name, err))
 	case stalled && contextError(ctx) == nil:
@@ -215,6 +216,7 @@ func (c jobClient) FanOut(ctx context.Context, name string, members []Job, then 
 	request = &pb.FanOutRequest{Batch: name, StepFollows: hasStep, Last: true}
 	if hasStep {
 		then.ID = "then"
+		request.Listed = new(int64(len(members)))
 		request.Then = fanOutJob(then)
 		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(request.Then.Headers))
 	}

@@ -274,6 +274,24 @@ func TestARetriedParentDropsNoMember(t *testing.T) {
 	}
 }
 
+func TestAMemberThatTheLastRunHasNotRepeatedHoldsTheStep(t *testing.T) {
+	b := newFanOutBed(newTestProducer(t))
+	b.work(t)
+	earlier, err := b.square.Batch(t.Context(), b, []int{1, 2})
+	wantError(t, err, nil)
+	then, _ := b.total.Job("all")
+	batch, err := b.square.Batch(t.Context(), b, []int{2, 3}, BatchOptions{Then: then, Resume: earlier.Name})
+	wantError(t, err, nil)
+	testkit.Eventually(t, "the step is held", func() bool {
+		now, _ := b.LookupBatch(t.Context(), batch.ID)
+		return now.FinalStep.State == StepHeld
+	})
+	wantError(t, b.RunNow(t.Context(), batch.FinalStep.ID, ""), nil)
+	got, err := Handle[[]string]{ID: batch.FinalStep.ID, Client: b}.Result(t.Context())
+	wantError(t, err, nil)
+	equal(t, got, []string{"1 <nil>", "4 <nil>", "9 <nil>"})
+}
+
 // newNarrowBed has room for two waiting jobs, and refuses others after a second.
 func newNarrowBed(t *testing.T) fanOutBed {
 	p, err := NewProducer(ProducerOptions{

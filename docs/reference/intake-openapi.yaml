@@ -148,7 +148,8 @@ paths:
           description: >-
             With Workpulling-Batch, a job that the batch already has counts as a repeat for as long as the batch is kept, whatever became of it.
             `true` also says that a final step follows, so that the results are kept for it from now on.
-          schema: {enum: ['true', without-step, 'false']}
+            With Workpulling-After, `members=N` says how many members this run of the submitter has sent. The step is held if the batch has more.
+          schema: {type: string, pattern: '^(true|false|without-step|members=[0-9]+)$'}
         - name: Idempotency-Key
           in: header
           description: The id of a plain body among those of its submitter.
@@ -1482,13 +1483,15 @@ components:
         finalStep:
           type: object
           description: The job that runs after the batch, if it has one. The state, total and counts of the batch leave it out.
-          required: [id, state]
+          required: [state]
           additionalProperties: false
           properties:
             id: {type: string}
             state:
-              description: '`waiting` until the step is released, or `held` if that needs a person. Afterwards it is the state of the job.'
-              anyOf: [{$ref: '#/components/schemas/State'}, {enum: [waiting, held, unknown]}]
+              description: >-
+                `waiting` until the step is released, or `held` if that needs a person. Afterwards it is the state of the job.
+                `missing`, without an id, means that the submitter has stopped before it stored the step.
+              anyOf: [{$ref: '#/components/schemas/State'}, {enum: [missing, waiting, held, unknown]}]
             heldBy: {type: string, description: 'The first member that has not succeeded. Only for its owner and for the verb browse.'}
             heldByState: {enum: [dead-lettered, dropped, cancelled, unknown]}
     BatchResult:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -279,8 +280,8 @@ func (jq *jobQueries) describeFinalStep(info *queue.JobInfo, blockedBy *string) 
 		return
 	}
 	*blockedBy = fmt.Sprintf("the jobs of batch %q", strings.TrimPrefix(info.MessageID, waits.FinalStepPrefix))
-	if held, _ := jq.queue.batches.HeldStepOf(info.MessageID); held.Member.State != "" {
-		*blockedBy = fmt.Sprintf("a person, because job %q of its batch %s", held.Member.ID, waits.Outcome(held.Member.State))
+	if held, _ := jq.queue.batches.HeldStepOf(info.MessageID); held.Hold != (batches.Hold{}) {
+		*blockedBy = "a person's decision, because " + held.Hold.Cause(true)
 	}
 }
 

@@ -39,7 +39,10 @@ func TestAFinalStepOverHTTP(t *testing.T) {
 		{"admin", after + "b Workpulling-Replace:true x", 400, "excludes"},
 		{"admin", after + "b Workpulling-Unique:true x", 400, "excludes"},
 		{"admin", after + "b Content-Type:application/cloudevents-batch+json []", 400, "one job"},
+		{"admin", after + "b Workpulling-Fan-Out:members=-1 x", 400, "members=N"},
 		{"admin", "GET batches/may", 200, `"state":"open"`},
+		{"admin", "GET batches/may", 200, "!finalStep"},
+		{"admin", "POST batches/may/close", 200, `"finalStep":{"state":"missing"}`},
 
 		{"admin", after + "b x", 201, `"id":"|then|admin|may"`},
 		{"admin", after + "c x", 200, `"id":"|then|admin|may"`},
@@ -61,6 +64,31 @@ func TestAFinalStepOverHTTP(t *testing.T) {
 		{"admin", after + "b x", 200, `"new":false`},
 		{"admin", later + "new" + asMember + "x", 409, "batch-cancelled"},
 	}...)
+}
+
+func TestABatchSaysWhyItsStepHasNotEnded(t *testing.T) {
+	for name, c := range map[string]struct{ header, payload, says string }{
+		"a surplus member": {"members=0", "x", "did not repeat 1 of the batch's jobs"},
+		"a failed attempt": {"members=1", "fail", `The final step of batch \"may\" has failed`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
+				p.Config.BackoffInitial, p.Config.BackoffMax = time.Hour, time.Hour
+				o.Authorizer = users
+			})
+			w.work(func(_ context.Context, d protocol.Delivery) endpoint.Result {
+				if string(d.Job.Payload) == "fail" {
+					return endpoint.Result{Outcome: protocol.Nacked, Reason: "no result"}
+				}
+				return endpoint.Result{Outcome: protocol.Confirmed}
+			})
+			h := w.server.Config.Handler
+			play(t, h, step{"admin", awaits + "a" + asMember + "x", 201, ""}, step{"admin", after + "b Workpulling-Fan-Out:" + c.header + " " + c.payload, 201, ""})
+			w.until("the batch says why", func() bool {
+				return strings.Contains(play(t, h, step{"admin", "GET batches/may", 200, ""}).Body.String(), c.says)
+			})
+		})
+	}
 }
 
 // newHeldStep returns a flow in which the cancelled member "b" holds the step with sequence 3. The
@@ -120,7 +148,7 @@ func TestAHeldStep(t *testing.T) {
 			w := newHeldStep(t)
 			play(t, w.server.Config.Handler, []step{
 				{"admin", "GET batches/may", 200, `"state":"held","heldBy":"|admin|b","heldByState":"cancelled"`},
-				{"admin", "GET jobs?state=held", 200, `a person, because job \"|admin|b\" of its batch was cancelled`},
+				{"admin", "GET jobs?state=held", 200, `decision, because job \"|admin|b\" was cancelled`},
 				{"admin", "GET batches/may/results", 200, `"result":"first"`},
 				{"admin", "GET batches/may/results", 200, `"total":2`},
 				{"admin", "GET jobs/a/result", 200, "first"},

@@ -24,7 +24,7 @@ const (
 	headerBatch = "Workpulling-Batch"
 	// headerAfter makes a single job the final step of the batch that it names.
 	headerAfter = "Workpulling-After"
-	// headerFanOut marks the members of a fan-out, and says whether a final step follows.
+	// headerFanOut marks the members of a fan-out, and says whether a final step follows. With that step, it counts them.
 	headerFanOut = "Workpulling-Fan-Out"
 	// headerResume skips the jobs whose success the batch has on record.
 	headerResume = "Workpulling-Resume"
@@ -137,13 +137,8 @@ func (from *sender) readResumption(header http.Header) error {
 	default:
 		return malformed("the header %s must be true, any or false", headerResume)
 	}
-	switch fanOut := strings.Join(header.Values(headerFanOut), ","); fanOut {
-	case "", "false":
-	case "true", "without-step":
-		from.FanOut = true
-		from.StepFollows = fanOut == "true"
-	default:
-		return malformed("the header %s must be true, without-step or false", headerFanOut)
+	if err := from.readFanOut(strings.Join(header.Values(headerFanOut), ",")); err != nil {
+		return err
 	}
 	counts := header.Values(headerCancellations)
 	if len(counts) == 0 {
@@ -154,5 +149,21 @@ func (from *sender) readResumption(header http.Header) error {
 		return malformed("the header %s must be one number, the batch's cancellations", headerCancellations)
 	}
 	from.Cancellations = &count
+	return nil
+}
+
+func (from *sender) readFanOut(value string) error {
+	count, isCount := strings.CutPrefix(value, "members=")
+	listed, err := strconv.ParseInt(count, 10, 64)
+	switch {
+	case value == "" || value == "false":
+	case value == "true" || value == "without-step":
+		from.FanOut = true
+		from.StepFollows = value == "true"
+	case from.FinalStep && isCount && err == nil && listed >= 0:
+		from.Listed = &listed
+	default:
+		return malformed("the header %s must be true, without-step or false, or members=N for a final step", headerFanOut)
+	}
 	return nil
 }

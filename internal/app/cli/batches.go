@@ -140,7 +140,11 @@ func batchStatusCommand(target *targetFlags) *cobra.Command {
 		}
 		err := out.printOr(cmd.OutOrStdout(), batch, describeBatch(batch))
 		if batch.Results.Dropped+batch.Results.Removed > 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), target.hint(cmd, jobjson.LostResultsAdvice))
+			advice := jobjson.LostResultsAdvice
+			if batch.FinalStep.ID != "" {
+				advice = jobjson.LostResultsOfStepAdvice
+			}
+			fmt.Fprintln(cmd.ErrOrStderr(), target.hint(cmd, advice))
 		}
 		if out.format == "" && !*wait {
 			watch.explainOpen()
@@ -148,7 +152,7 @@ func batchStatusCommand(target *targetFlags) *cobra.Command {
 			watch.warn()
 		}
 		if *wait && !jobtext.Succeeded(batch) {
-			step := unlessZero("; the final step is %s", jobjson.Word(batch.FinalStep.State))
+			step := unlessZero("; final step: %s", jobjson.Word(batch.FinalStep.State))
 			return cmp.Or(err, fmt.Errorf("%w: %s%s", errJobsFailed, cmp.Or(batch.Counts.String(), "no members"), step))
 		}
 		return err
@@ -228,10 +232,10 @@ func (w *batchWatch) warn() {
 
 // explainOpen says once why a batch without unfinished jobs is not complete.
 func (w *batchWatch) explainOpen() {
-	if w.batch.State == batches.StateOpen && w.batch.Counts.Stored == 0 && !w.explained {
+	if w.batch.State == batches.StateOpen && w.batch.Counts.Stored == 0 && w.batch.Blocked == "" && !w.explained {
 		w.explained = true
 		fmt.Fprintln(w.cmd.ErrOrStderr(), w.target.hint(w.cmd, "The batch is open, so more jobs may follow. If its submitter has stopped, "+
-			"repeat that command, or close the batch with `workpulling batches close`."))
+			"run that command or job again, or close the batch with `workpulling batches close`."))
 	}
 }
 
@@ -293,7 +297,11 @@ func retryBatchCommand(target *targetFlags) *cobra.Command {
 			return err
 		}
 		if gone := int(batch.Counts.Cancelled + batch.Counts.Dropped); gone > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "The payloads of %s that were cancelled or dropped are gone. To run those, submit them again with --replace.\n", plural(gone, "job"))
+			advice := "To run those, submit them again with --replace."
+			if batch.FinalStep.ID != "" {
+				advice = jobjson.CorrectionAdvice
+			}
+			fmt.Fprintf(cmd.ErrOrStderr(), "The payloads of %s that were cancelled or dropped are gone. %s\n", plural(gone, "job"), advice)
 		}
 		return errors.Join(err, out.printOr(cmd.OutOrStdout(), batchRetry{n}, fmt.Sprintf("Redrove %s.\n", plural(n, "dead letter"))))
 	})

@@ -33,7 +33,7 @@ func TestHeldStepsAreShownReleasedAndCancelled(t *testing.T) {
 	for _, batch := range []string{"may", "june", "july"} {
 		s.fanOut(batch, "", "ok\nbad\n", "ok")
 		s.prints("batches status jobs --wait "+batch, exitDeadLetters, `State: +held\n`, `Final step: +\|then\|local\|`+batch,
-			`Step state: +held by local\|`+batch+`-2 \(dead-lettered\)`, `the final step is held`)
+			`Step state: +held by local\|`+batch+`-2 \(dead-lettered\)`, `final step: held`)
 	}
 	s.prints("batches list jobs", 0, `may +held .* held by local\|may-2`, `later +running .* waiting\n`)
 	s.prints("batches status jobs may -o json", 0, `"state": "complete"`, `"heldBy": "local\|may-2"`)
@@ -62,6 +62,7 @@ func TestACancellationSaysWhatBecomesOfTheFinalStep(t *testing.T) {
 		s.prints("jobs cancel jobs --dry-run "+members, 0, `^A cancelled member .* holds its final step.*\nWould cancel 1 job\.\n$`)
 	}
 	s.prints("submit jobs --batch-id may --key acme --delay 1h --lines "+s.file("more", "ok\nlate\n"), exitFailed, `already has its final step`)
+	s.prints("submit jobs --replace --id-field id --lines "+s.file("full", `{"id":"batches/may|1"}`), exitFailed, `a task's full id`)
 	s.prints("jobs cancel jobs --key acme --yes", 0, `Cancelled 1 job\.`)
 	s.until("batches status jobs may", `held by local\|may-1 \(cancelled\)`)
 	s.prints("batches cancel jobs may --yes -o json", 0, `"cancelled": 1`, `"matched": 1`, `"finalSteps": 1`)
@@ -75,10 +76,10 @@ func TestWaitingForABatchIncludesItsFinalStep(t *testing.T) {
 	s.fanOut("slow", "", "ok\n", "hold")
 	s.until("batches status jobs slow", `State: +finishing`)
 	s.prints("jobs cancel jobs |then|local|slow --yes", 0)
-	s.prints("batches status jobs slow --wait", exitDeadLetters, `1 succeeded; the final step is cancelled`)
+	s.prints("batches status jobs slow --wait", exitDeadLetters, `1 succeeded; final step: cancelled`)
 
 	s.fanOut("may", "", "ok\n", "bad")
-	s.prints("batches status jobs may --wait", exitDeadLetters, `State: +held`, `the final step is dead-lettered`)
+	s.prints("batches status jobs may --wait", exitDeadLetters, `State: +held`, `final step: dead-lettered`)
 	must(os.WriteFile(filepath.Join(s.results, "fixed"), nil, 0o600))
 	s.prints("jobs retry jobs |then|local|may", 0, `redriven`)
 	s.prints("batches status jobs may --wait", 0, `State: +complete`, `Step state: +succeeded`)

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
 	"github.com/workpulling/workpulling/internal/base/textenc"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -230,6 +232,10 @@ func (r *inputReader) read(ctx context.Context, in *input, yield func(client.Sub
 			r.report.refuse(job, "an earlier row has the same id, and this one would replace it")
 			continue
 		}
+		if r.flags.replace && fullIDOfTask.MatchString(row.ID) {
+			r.report.refuse(job, "the id is a task's full id, which this command cannot replace. "+jobjson.CorrectionAdvice)
+			continue
+		}
 		next := r.submission(in, batch, row)
 		job.resultName = next.File
 		if r.flags.eventType != "" && r.flags.read.ContentType == "" && strings.HasPrefix(row.ContentType, "text/") {
@@ -261,6 +267,9 @@ func (r *inputReader) submission(in *input, batch string, row rows.Row) client.S
 	}
 	return job
 }
+
+// fullIDOfTask matches the start of the id of a job that an SDK has submitted. As a row's id, it would name another job.
+var fullIDOfTask = regexp.MustCompile(`^(\|[^|]+|batches/[^|]+)\|.`)
 
 // repeatsID notes a row's id, and reports whether the row would replace an earlier one.
 func (r *inputReader) repeatsID(id string) bool {

@@ -18,12 +18,15 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	cause := "waits for a batch that is gone"
 	remedy := "start the step with " + f.jobCommand("retry", step) + ", or cancel it with " + f.jobCommand("cancel", step)
 	switch {
+	case held.Surplus > 0:
+		cause = "is held, because " + waits.HoldCause("", "", held.Surplus)
+		remedy = "check them with " + f.Command("workpulling batches results "+f.Name+" "+argument(held.Batch, "BATCH")) + ", then " + remedy
 	case held.DeadLetter != "":
 		cause = fmt.Sprintf("waits for dead letter %q", held.DeadLetter)
-		remedy = "read why with " + f.ListDeadLetters() + ", then redrive or replace it; to go on without its result, " + remedy
+		remedy = "read why with " + f.ListDeadLetters() + ", then redrive it, or correct it in the console; to go on without its result, " + remedy
 	case held.LostState != "":
-		cause = fmt.Sprintf("is held, because job %q %s", held.LostMember, waits.Outcome(held.LostState))
-		remedy = "replace that job; to go on without its result, " + remedy
+		cause = "is held, because " + waits.HoldCause(held.LostMember, held.LostState, 0)
+		remedy = "submit that job again from an SDK, with the option replace; to go on without its result, " + remedy
 	case held.Open:
 		cause = "waits for a batch that is still open"
 		remedy = "repeat the submission or close the batch; or " + remedy

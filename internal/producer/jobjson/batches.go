@@ -48,12 +48,14 @@ const (
 	StepWaiting = "waiting"
 	// StepHeld means that the step needs a person. Batch.Blocked has the cause and the remedy.
 	StepHeld = "held"
+	// StepMissing means that the batch's submitter has stopped before it stored the step, which thus has no ID.
+	StepMissing = "missing"
 )
 
 // FinalStep describes the job that runs after a batch.
 type FinalStep struct {
-	ID string `json:"id"`
-	// State is waiting or held until the step is released, and then that of a Job, or unknown.
+	ID string `json:"id,omitempty"`
+	// State is missing, waiting or held until the step is released, and then that of a Job, or unknown.
 	State string `json:"state"`
 	// HeldBy is the id of the first member that has ended without success, and HeldByState is its state.
 	// They are empty unless a member holds the step and the caller may know the batch's jobs.
@@ -71,6 +73,8 @@ func (b Batch) ShownState() string {
 	switch {
 	case b.FinalStep.State == StepHeld || b.FinalStep.State == "dead-lettered":
 		return StepHeld
+	case b.FinalStep.State == StepMissing:
+		return "incomplete"
 	case b.FinalStep.Unfinished() && b.State == "complete":
 		return "finishing"
 	}

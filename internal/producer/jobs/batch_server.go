@@ -52,7 +52,7 @@ func (s *Server) FanOut(ctx context.Context, r *pb.FanOutRequest) (*pb.BatchStat
 	if err := service.CheckBatch(ctx, name); err != nil {
 		return nil, err
 	}
-	submission := batches.Submission{Name: name, FanOut: true, StepFollows: r.GetStepFollows(), Cancellations: new(int64)}
+	submission := batches.Submission{Name: name, FanOut: true, StepFollows: r.GetStepFollows(), Listed: r.Listed, Cancellations: new(int64)}
 	request := Request{Submission: submission, Target: service.Producer}
 	if err := service.submitAll(ctx, request, r.GetMembers()...); err != nil || !r.GetLast() {
 		return &pb.BatchStatus{}, err
@@ -181,7 +181,7 @@ func batchStatusOf(b jobjson.Batch) *pb.BatchStatus {
 		JobsPerSecond: b.JobsPerSecond, TimeLeft: durationpb.New(time.Duration(min(b.SecondsLeft, maxSecondsLeft)) * time.Second),
 		CreatedAt: timestamp(b.CreatedAt), CompletedAt: timestamp(b.CompletedAt),
 	}
-	if step := b.FinalStep; step.ID != "" {
+	if step := b.FinalStep; step.State != "" {
 		status.FinalStep = &pb.FinalStep{MessageId: step.ID, State: step.State, HeldBy: step.HeldBy}
 	}
 	return status

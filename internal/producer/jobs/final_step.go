@@ -130,19 +130,32 @@ func (s Service) describeFinalStep(ctx context.Context, b *batches.Batch, view *
 		view.FinalStep.State = jobjson.StepWaiting
 	case step.State == queue.StatusDeadLettered:
 		view.Blocked = "The final step is a dead letter. Redrive, replace or drop it."
-	case step.HeldBy.State != "":
+	case step.Hold != batches.Hold{}:
+		named := s.mayKnowJobsOf(ctx, b.Owner)
 		view.FinalStep.State = jobjson.StepHeld
-		member := "a job"
-		if step.HeldBy.ID != "" && s.mayKnowJobsOf(ctx, b.Owner) {
-			view.FinalStep.HeldBy = step.HeldBy.ID
-			view.FinalStep.HeldByState = step.HeldBy.State
-			member = fmt.Sprintf("job %q", step.HeldBy.ID)
+		view.Blocked = "The final step is held, because " + step.Hold.Cause(named) + ". " + remedyOf(step.Hold)
+		if named {
+			view.FinalStep.HeldBy = step.Hold.Member.ID
+			view.FinalStep.HeldByState = step.Hold.Member.State
 		}
-		view.Blocked = fmt.Sprintf("The final step is held, because %s %s. "+
-			"Redrive or replace each job that has not succeeded, run the step without their results, or cancel it.", member, waits.Outcome(step.HeldBy.State))
 	case step.Waiting:
 		view.FinalStep.State = jobjson.StepWaiting
+	case b.LacksStep(s.Producer.Batches().Now()):
+		view.FinalStep.State = jobjson.StepMissing
+		view.Blocked = "The submitter has stopped before it stored the final step, and members may be missing too. " +
+			"Let its job run again, or repeat its call with the batch's name as resume. To give up, cancel the batch."
 	}
+}
+
+func remedyOf(hold batches.Hold) string {
+	const decide = "run the step with the results that it has, or cancel it."
+	switch {
+	case hold.Surplus > 0:
+		return "Check the batch's jobs, and then " + decide
+	case hold.Member.State == queue.StatusDeadLettered:
+		return "Redrive or correct each job that has not succeeded, " + decide + " " + jobjson.CorrectionAdvice
+	}
+	return "Correct each job that has not succeeded, " + decide + " " + jobjson.CorrectionAdvice
 }
 
 // heldSteps is Producer.ListJobs for jobjson.StateHeld.

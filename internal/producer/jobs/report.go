@@ -126,10 +126,14 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 }
 
 func heldStepOf(step batches.HeldStep) *protocolv1.HeldStep {
-	if step.Member.State == queue.StatusDeadLettered {
-		return &protocolv1.HeldStep{Batch: step.Batch, DeadLetter: step.Member.ID}
+	held := &protocolv1.HeldStep{Batch: step.Batch, Surplus: step.Hold.Surplus}
+	if member := step.Hold.Member; member.State == queue.StatusDeadLettered {
+		held.DeadLetter = member.ID
+	} else {
+		held.LostMember = member.ID
+		held.LostState = member.State
 	}
-	return &protocolv1.HeldStep{Batch: step.Batch, LostMember: step.Member.ID, LostState: step.Member.State}
+	return held
 }
 
 // failureOf is the end of the delivery, or else what keeps the queue from it for a minute already and may yet heal.

@@ -131,6 +131,9 @@ func failuresInARow(job queue.JobDetails) []queue.Attempt {
 // batchWarning returns the warning about a batch whose jobs keep failing, or "". It reads one job,
 // however large the batch is.
 func (s Service) batchWarning(ctx context.Context, b *batches.Batch) string {
+	if b.Step.State == queue.StatusStored && b.Counts.Stored == 0 {
+		return s.stepWarning(ctx, b)
+	}
 	failures := b.Failures
 	if failures.Count < minGroupFailures || failures.Last.Sub(failures.First) < minFailingSpan || failures.Job == "" {
 		return ""
@@ -143,4 +146,15 @@ func (s Service) batchWarning(ctx context.Context, b *batches.Batch) string {
 	}
 	return fmt.Sprintf("The jobs of batch %q keep failing: %d attempts in a row, for example job %q with %q. %s",
 		b.Name, failures.Count, job.MessageID, s.shownReason(ctx, job.JobDetails, run[len(run)-1].Reason), failingRemedy)
+}
+
+// stepWarning returns the warning about a batch whose final step has failed, or "".
+func (s Service) stepWarning(ctx context.Context, b *batches.Batch) string {
+	step, err := s.Producer.Inspect(ctx, b.Step.ID)
+	run := failuresInARow(step.JobDetails)
+	if err != nil || len(run) == 0 || !s.mayKnowJobsOf(ctx, b.Owner) {
+		return ""
+	}
+	return fmt.Sprintf("The final step of batch %q has failed with %q, and is retried. If a retry cannot help, cancel the batch and submit it again.",
+		b.Name, s.shownReason(ctx, step.JobDetails, run[len(run)-1].Reason))
 }

@@ -85,6 +85,10 @@ type Batch struct {
 	Closed bool   `json:"closed,omitzero"`
 	// Step is the final step, whose state is copied only when it has ended. A batch with one takes no new members.
 	Step Member `json:"step,omitzero"`
+	// StepFollows is set if the members have announced a final step.
+	StepFollows bool `json:"stepFollows,omitzero"`
+	// Listed, unless nil, is how many members the submitter of the final step has sent.
+	Listed *int64 `json:"listed,omitzero"`
 	// Reclose is set while a batch that was closed is open for redrives or replacements.
 	Reclose bool `json:"reclose,omitzero"`
 	// HasFiles is set once a member has the name of a file.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -26,15 +27,49 @@ type Step struct {
 	State string
 	// Waiting is set until the step is released.
 	Waiting bool
-	// HeldBy is the first member that has not succeeded, once none is left to run. Otherwise it has no State.
-	HeldBy Member
+	// Hold is zero unless the step waits for a person.
+	Hold Hold
+}
+
+// Hold is what keeps a final step from starting, although no member is left to run.
+type Hold struct {
+	// Member is the first that has not succeeded. It has no State if all have.
+	Member Member
+	// Surplus counts the members that the step's submitter has not sent.
+	Surplus int64
+}
+
+// Cause describes a hold for people, with the member's id only if named is set.
+func (h Hold) Cause(named bool) string {
+	if !named {
+		h.Member.ID = ""
+	}
+	return waits.HoldCause(h.Member.ID, h.Member.State, h.Surplus)
 }
 
 // sealed reports whether a batch, which can be nil, has its final step.
 func (b *Batch) sealed() bool { return b != nil && b.Step.Sequence != 0 }
 
-// holdsStep reports whether all members have ended, and some without success.
-func (b *Batch) holdsStep() bool { return b.Counts.Stored == 0 && b.Counts.Confirmed < b.Size }
+// surplus counts the members that an earlier run of the submitter has left, and its last run did not repeat.
+// They may be copies with other arguments, or items that no longer needed listing; only a person can tell.
+func (b *Batch) surplus() int64 {
+	if b.Listed == nil {
+		return 0
+	}
+	return max(b.Size-*b.Listed, 0)
+}
+
+// holdsStep reports whether all members have ended, and the step needs a person.
+func (b *Batch) holdsStep() bool {
+	return b.Counts.Stored == 0 && (b.Counts.Confirmed < b.Size || b.surplus() > 0)
+}
+
+// LacksStep reports whether the members have announced a final step, and their submitter seems to have stopped before it.
+func (b *Batch) LacksStep(now time.Time) bool {
+	const submitterTimeout = time.Minute
+	stopped := b.Closed || b.Counts.Stored == 0 && now.Sub(b.UpdatedAt) >= submitterTimeout
+	return b.StepFollows && !b.sealed() && b.Cancellations == 0 && stopped
+}
 
 // Link must precede the storing of a batch's final step, so that no crash can hide the step. It creates
 // the batch if necessary. If it returns a record, that is the answer, and the step must not be stored again.
@@ -52,9 +87,11 @@ func (t *Tracker) Link(ctx context.Context, s Submission) (known *Member, err er
 			}
 		case s.cancelled(b):
 			refusal = ErrCancelled
-		case b == nil:
-			x.link(x.createEmpty(s.Owner, s.Name))
 		default:
+			if b == nil {
+				b = x.createEmpty(s.Owner, s.Name)
+			}
+			b.Listed = s.Listed
 			x.link(b)
 		}
 		return nil
@@ -126,10 +163,10 @@ func (t *Tracker) Step(ctx context.Context, b *Batch) (Step, error) {
 		return step, x.err
 	}
 	if held, known := t.HeldStepOf(step.MessageID); known { // which spares a search of all members
-		step.HeldBy = held.Member
+		step.Hold = held.Hold
 		return step, nil
 	}
-	step.HeldBy, x.err = t.firstUnsuccessful(ctx, b)
+	step.Hold, x.err = t.findHold(ctx, b)
 	return step, x.err
 }
 
@@ -149,16 +186,20 @@ func (x *transaction) readStep(id string, record Member) Step {
 	return step
 }
 
-func (t *Tracker) firstUnsuccessful(ctx context.Context, b *Batch) (Member, error) {
+// findHold needs a batch that holdsStep.
+func (t *Tracker) findHold(ctx context.Context, b *Batch) (Hold, error) {
+	if b.Counts.Confirmed == b.Size {
+		return Hold{Surplus: b.surplus()}, nil
+	}
 	unsuccessful := func(m Member) bool { return m.State != queue.StatusConfirmed && m.State != queue.StatusStored }
 	for after := int64(0); after < b.Size; after += stepJobs {
 		members, err := t.Members(ctx, b, after, stepJobs)
 		if err != nil {
-			return Member{}, err
+			return Hold{}, err
 		}
 		if i := slices.IndexFunc(members, unsuccessful); i >= 0 {
-			return members[i], nil
+			return Hold{Member: members[i], Surplus: b.surplus()}, nil
 		}
 	}
-	return Member{}, errRecounting
+	return Hold{}, errRecounting
 }

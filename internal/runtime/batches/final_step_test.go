@@ -81,7 +81,7 @@ func TestFinalSteps(t *testing.T) {
 	}
 	fail, succeed := end(queue.StatusDeadLettered), end(queue.StatusConfirmed)
 	heldBy := func(state string) []HeldStep {
-		return []HeldStep{{Batch: may, Sequence: 3, Member: Member{ID: "b", Sequence: 2, State: state, Digest: 7}}}
+		return []HeldStep{{Batch: may, Sequence: 3, Hold: Hold{Member: Member{ID: "b", Sequence: 2, State: state, Digest: 7}}}}
 	}
 	for name, c := range map[string]struct {
 		do       func(*flow)
@@ -137,6 +137,12 @@ func TestFinalSteps(t *testing.T) {
 		"a repeat after the release": {releases: 1, do: func(f *flow) { succeed(f); f.submitStep() }},
 		"a crash before the seal": {releases: 1, do: func(f *flow) {
 			f.storeStep()
+			f.unnoticed(func() { f.move(queue.StatusConfirmed, "b") })
+		}},
+		"a surplus member, and a crash before the seal": {held: []HeldStep{{Batch: may, Sequence: 3, Hold: Hold{Surplus: 1}}}, do: func(f *flow) {
+			_, err := f.Link(f.t.Context(), Submission{Owner: "ann", Name: "may", Listed: new(int64(1))})
+			f.must(err)
+			f.storeStepJob()
 			f.unnoticed(func() { f.move(queue.StatusConfirmed, "b") })
 		}},
 		"a held step outlasts the jobs of its batch": {held: heldBy(queue.StatusCancelled), do: func(f *flow) {

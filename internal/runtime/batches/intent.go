@@ -37,6 +37,8 @@ type Submission struct {
 
 	// FanOut leaves out the jobs that the batch has, whatever became of them. A sealed batch always does.
 	FanOut bool `json:"-"`
+	// Listed, unless nil, is how many members the submitter of a final step has sent before it.
+	Listed *int64 `json:"-"`
 	// Resume leaves out the jobs whose success the batch has on record. With AnyBatch, the record can be
 	// another batch's.
 	Resume   bool `json:"-"`

@@ -115,6 +115,7 @@ func (x *transaction) add(s Submission, jobs []Job) {
 		joined = append(joined, m)
 	}
 	if s.StepFollows && b != nil && !b.sealed() {
+		b.StepFollows = true
 		x.link(b)
 	}
 	x.refresh(joined, nil)

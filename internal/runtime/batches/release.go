@@ -24,8 +24,8 @@ type HeldStep struct {
 	Batch string
 	// Sequence is that of the step.
 	Sequence int64
-	// Member is the first that has not succeeded. It has no State if the batch is gone.
-	Member Member
+	// Hold is zero if the batch is gone.
+	Hold Hold
 }
 
 func bySequence(a, b HeldStep) int { return cmp.Compare(a.Sequence, b.Sequence) }
@@ -164,8 +164,8 @@ func (t *Tracker) releaseStep(ctx context.Context, id string) (*HeldStep, error)
 	case step.StoreSeq > record.Sequence: // its submitter may have died before Seal, which asks for another check
 		return nil, t.Seal(ctx, id, Submission{}, Job{MessageID: step.MessageID, StoreSeq: step.StoreSeq})
 	case b.holdsStep():
-		member, err := t.firstUnsuccessful(ctx, b)
-		return &HeldStep{Batch: id, Sequence: step.StoreSeq, Member: member}, err
+		hold, err := t.findHold(ctx, b)
+		return &HeldStep{Batch: id, Sequence: step.StoreSeq, Hold: hold}, err
 	case b.State() == StateComplete && !x.awaitsJobs(b):
 		return nil, t.options.RunNow(ctx, step.JobRef, "")
 	}

@@ -1,6 +1,8 @@
 package waits
 
 import (
+	"cmp"
+	"fmt"
 	"strings"
 	"time"
 )
@@ -16,15 +18,23 @@ const (
 	FinalStepDelay = 3650 * 24 * time.Hour
 )
 
-// Outcome says what became of a member that holds a final step, given its state. It follows the member's name.
-func Outcome(state string) string {
-	switch state {
-	case "dead-lettered":
-		return "is a dead letter"
-	case "cancelled", "dropped":
-		return "was " + state
+// HoldCause says why a final step is held: because of a member in a state, or of surplus members that its
+// submitter has not sent, or both. The member's id can be empty.
+func HoldCause(member, state string, surplus int64) string {
+	var causes []string
+	if state != "" {
+		subject := "a job of its batch"
+		if member != "" {
+			subject = fmt.Sprintf("job %q", member)
+		}
+		outcomes := map[string]string{"dead-lettered": "is a dead letter", "cancelled": "was cancelled", "dropped": "was dropped"}
+		causes = append(causes, subject+" "+cmp.Or(outcomes[state], "has an unknown outcome"))
 	}
-	return "has an unknown outcome"
+	if surplus > 0 {
+		causes = append(causes, fmt.Sprintf("the last run of its submitter did not repeat %d of the batch's jobs, "+
+			"so an item whose arguments differ between runs may count twice", surplus))
+	}
+	return strings.Join(causes, ", and ")
 }
 
 // ForBatch reports whether a stored job is a final step that has not been released.

@@ -177,7 +177,9 @@ type FanOutRequest struct {
 	// then is the batch's final step, or absent. The producer chooses its id.
 	Then *FanOutJob `protobuf:"bytes,4,opt,name=then,proto3" json:"then,omitempty"`
 	// step_follows says that the last request will have a final step, for which the members' results are kept.
-	StepFollows   bool `protobuf:"varint,5,opt,name=step_follows,json=stepFollows,proto3" json:"step_follows,omitempty"`
+	StepFollows bool `protobuf:"varint,5,opt,name=step_follows,json=stepFollows,proto3" json:"step_follows,omitempty"`
+	// listed is how many members the earlier requests had, with then. The step is held if the batch has more.
+	Listed        *int64 `protobuf:"varint,6,opt,name=listed,proto3,oneof" json:"listed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +247,13 @@ func (x *FanOutRequest) GetStepFollows() bool {
 		return x.StepFollows
 	}
 	return false
+}
+
+func (x *FanOutRequest) GetListed() int64 {
+	if x != nil && x.Listed != nil {
+		return *x.Listed
+	}
+	return 0
 }
 
 type FanOutJob struct {
@@ -627,6 +636,7 @@ type FinalStep struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	MessageId string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// state is waiting or held until the step is released, and then that of a JobStatus, or unknown.
+	// It is missing, without an id, if the submitter has stopped before the step.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// held_by is the id of the first member that has ended without success, if one holds the step.
 	HeldBy        string `protobuf:"bytes,3,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
@@ -1086,13 +1096,15 @@ const file_protocol_v1_batches_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\x14\n" +
-	"\x12AddToBatchResponse\"\xc0\x01\n" +
+	"\x12AddToBatchResponse\"\xe8\x01\n" +
 	"\rFanOutRequest\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x123\n" +
 	"\amembers\x18\x02 \x03(\v2\x19.workpulling.v1.FanOutJobR\amembers\x12\x12\n" +
 	"\x04last\x18\x03 \x01(\bR\x04last\x12-\n" +
 	"\x04then\x18\x04 \x01(\v2\x19.workpulling.v1.FanOutJobR\x04then\x12!\n" +
-	"\fstep_follows\x18\x05 \x01(\bR\vstepFollows\"\xc2\x01\n" +
+	"\fstep_follows\x18\x05 \x01(\bR\vstepFollows\x12\x1b\n" +
+	"\x06listed\x18\x06 \x01(\x03H\x00R\x06listed\x88\x01\x01B\t\n" +
+	"\a_listed\"\xc2\x01\n" +
 	"\tFanOutJob\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12@\n" +
@@ -1256,6 +1268,7 @@ func file_protocol_v1_batches_proto_init() {
 		return
 	}
 	file_protocol_v1_jobs_proto_init()
+	file_protocol_v1_batches_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -4630,17 +4630,19 @@ func (x *FlowStats) GetResultsAtRisk() string {
 	return ""
 }
 
-// HeldStep is the final step of a batch. If it names no member and is not open, its batch is gone.
+// HeldStep is the final step of a batch. If it has only a batch, that is gone.
 type HeldStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// batch is the id of the batch, and dead_letter that of a member.
 	Batch      string `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
 	DeadLetter string `protobuf:"bytes,2,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
-	// open says that the submitter has not closed the batch.
+	// open says that the submitter has not closed the batch. Only a producer of release 0.7 sets it.
 	Open bool `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
 	// lost_member is the id of a member that was cancelled or dropped, or whose outcome is unknown. lost_state says which.
-	LostMember    string `protobuf:"bytes,4,opt,name=lost_member,json=lostMember,proto3" json:"lost_member,omitempty"`
-	LostState     string `protobuf:"bytes,5,opt,name=lost_state,json=lostState,proto3" json:"lost_state,omitempty"`
+	LostMember string `protobuf:"bytes,4,opt,name=lost_member,json=lostMember,proto3" json:"lost_member,omitempty"`
+	LostState  string `protobuf:"bytes,5,opt,name=lost_state,json=lostState,proto3" json:"lost_state,omitempty"`
+	// surplus counts the members that the step's submitter has not sent.
+	Surplus       int64 `protobuf:"varint,6,opt,name=surplus,proto3" json:"surplus,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4708,6 +4710,13 @@ func (x *HeldStep) GetLostState() string {
 		return x.LostState
 	}
 	return ""
+}
+
+func (x *HeldStep) GetSurplus() int64 {
+	if x != nil {
+		return x.Surplus
+	}
+	return 0
 }
 
 // RevisionRecord is what a revision of a pool has done for the flow since the producer started.
@@ -7054,7 +7063,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0fresults_at_risk\x18q \x01(\tR\rresultsAtRisk\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\x95\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xaf\x01\n" +
 	"\bHeldStep\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x1f\n" +
 	"\vdead_letter\x18\x02 \x01(\tR\n" +
@@ -7063,7 +7072,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vlost_member\x18\x04 \x01(\tR\n" +
 	"lostMember\x12\x1d\n" +
 	"\n" +
-	"lost_state\x18\x05 \x01(\tR\tlostState\"\xc6\x01\n" +
+	"lost_state\x18\x05 \x01(\tR\tlostState\x12\x18\n" +
+	"\asurplus\x18\x06 \x01(\x03R\asurplus\"\xc6\x01\n" +
 	"\x0eRevisionRecord\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\tR\brevision\x12\x1c\n" +

@@ -115,6 +115,16 @@ def test_a_cancelled_member_holds_the_final_step_until_its_own_run():
         assert "JobCancelled" in str(jobs.submitted[2].run().error)
 
 
+def test_a_member_that_the_last_call_has_not_repeated_holds_the_final_step():
+    with capture(app) as jobs:
+        earlier = square.batch([1, 2])
+        square.batch([2, 3], then=total.prepare(), resume=earlier.id)
+        assert [outcome.result for outcome in jobs.run()] == [1, 4, 9]
+        with pytest.raises(NotFinished, match="did not repeat 1 of the members"):
+            total.job(jobs.submitted[3].id).wait()
+        assert jobs.submitted[3].run().result == 14
+
+
 @pytest.mark.parametrize("eager", [False, True])
 def test_a_replaced_member_releases_the_final_step(eager):
     with capture(app, eager=eager, raise_errors=False) as jobs:
@@ -225,7 +235,7 @@ def test_a_member_that_has_not_succeeded_yields_its_error(read, size):
 @pytest.mark.parametrize(
     ("answer", "kind", "message"),
     [
-        (ok({"items": [member(error="expired")], "total": 2}), ResultUnavailable, "m has no result: expired.*spec.res"),
+        (ok({"items": [member(error="expired")], "total": 2}), ResultUnavailable, "no result: expired.*member m"),
         (ok({"items": [member(result="[]")], "total": 2}), ResultUnavailable, "returns another type"),
         (ok({"items": [], "total": 2}), ResultUnavailable, "has 2 members, but the flow listed 1"),
         ((503, {}, ""), Unavailable, "503"),

@@ -32,5 +32,6 @@ export function memberOutcome(item: Item): unknown {
   const outcome = outcomeOf(item);
   if (item.state !== "confirmed" || !(outcome instanceof ResultUnavailable)) return outcome;
   if (item.error === undefined) throw outcome;
-  throw new ResultUnavailable(`the member ${item.id} has no result: ${item.error}; ${LOST_RESULT_ADVICE}`, outcome);
+  const message = `a member has no result: ${item.error}; ${LOST_RESULT_ADVICE} (member ${item.id})`;
+  throw new ResultUnavailable(message, outcome);
 }

@@ -201,6 +201,7 @@ class FanOut {
   readonly #signal?: AbortSignal;
   readonly #inJob = currentJob() !== undefined;
   readonly #chunk: Entry[] = [];
+  #listed = 0;
   #giveUpAt = Infinity; // the earlier of the deadline and the end of the wait for progress
 
   constructor(
@@ -257,6 +258,7 @@ class FanOut {
       await submitter.send((request) => this.#request(request));
       this.#throwIfRefused();
     }
+    this.#listed += this.#chunk.length;
     this.#chunk.length = 0;
   }
 
@@ -268,6 +270,7 @@ class FanOut {
       "idempotency-key": batch,
       "workpulling-type": encodeURIComponent(type),
       "workpulling-after": batch,
+      "workpulling-fan-out": `members=${this.#listed}`,
       "workpulling-cancellations": "0",
     };
     return { method: "POST", path: "jobs", headers, body, options };
@@ -308,7 +311,8 @@ class FanOut {
     }
     if (problem === "batch-sealed") {
       const message = `${batch} already has its final step, and takes no other members`;
-      if (this.#inJob) return new Reject(`${message}; give each call its own name, such as that of its page`);
+      const advice = "keep the members' arguments equal in every run, or give each call its own name";
+      if (this.#inJob) return new Reject(`${advice}, such as that of its page: ${message}`);
       return new InvalidRequest(`${message}; submit those without resume`, { problem });
     }
     if (problem === "batch-cancelled" && this.#inJob) {

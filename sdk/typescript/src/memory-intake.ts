@@ -80,6 +80,14 @@ export function blockersOf(job: StoredJob): StoredJob[] {
   return job.members?.().filter(({ status }) => status.state !== "confirmed") ?? [];
 }
 
+/** Counts the members that keep a final step from starting, because its submitter has not sent them. */
+export function surplusOf(job: StoredJob): number {
+  const listed = job.headers["workpulling-fan-out"]?.split("members=")[1];
+  return isHeldFinalStep(job) && listed ? (job.members?.().length ?? 0) - Number(listed) : 0;
+}
+
+export const isBlocked = (job: StoredJob): boolean => blockersOf(job).length > 0 || surplusOf(job) > 0;
+
 function cancel(job: StoredJob): void {
   if (job.cancelAttempt) job.cancelAttempt();
   else if (job.status.state === "stored") job.status = { ...job.status, state: "cancelled", phase: undefined };
@@ -150,7 +158,10 @@ export class MemoryIntake {
     const earlier = this.#jobs.get(id);
     if (earlier?.status.state === "confirmed") return { id, status: 409, problem: { type: "already-finished" } };
     const after = earlier?.headers["workpulling-after"];
-    return this.#store({ ...submission, headers: { ...headers, "workpulling-after": after } });
+    const ofStep = after
+      ? { "workpulling-after": after, "workpulling-fan-out": earlier.headers["workpulling-fan-out"] }
+      : {};
+    return this.#store({ ...submission, headers: { ...headers, ...ofStep } });
   }
 
   #store(submission: Submission): Receipt {
@@ -226,7 +237,7 @@ export class MemoryIntake {
   #releaseFinalSteps(): void {
     for (const name of this.#batches.keys()) {
       const job = this.#jobs.get(FINAL_STEP_PREFIX + name);
-      if (job && isHeldFinalStep(job) && blockersOf(job).length === 0) job.status.phase = "runnable";
+      if (job && isHeldFinalStep(job) && !isBlocked(job)) job.status.phase = "runnable";
     }
   }
 

@@ -8,7 +8,7 @@ import { inStartup } from "./context.js";
 import { ConfigurationError, NotFinished, UnknownTask } from "./errors.js";
 import { summaryOf } from "./failure.js";
 import { Attempt, type Job } from "./job.js";
-import { blockersOf, MemoryIntake, type StoredJob } from "./memory-intake.js";
+import { blockersOf, isBlocked, MemoryIntake, type StoredJob, surplusOf } from "./memory-intake.js";
 import type { CapturedJob, CaptureOptions, CapturedOutcome, Progress, RunOptions } from "./testing-types.js";
 import type { HttpWorker } from "./worker.js";
 
@@ -133,7 +133,7 @@ class RecordedJob implements CapturedJob {
 
   get runnable(): boolean {
     const waits = this.#stored.status.state === "stored" && !this.#running;
-    return waits && blockersOf(this.#stored).length === 0 && this.#recorder.workers.has(this.flow);
+    return waits && !isBlocked(this.#stored) && this.#recorder.workers.has(this.flow);
   }
 
   get children(): RecordedJob[] {
@@ -165,6 +165,11 @@ class RecordedJob implements CapturedJob {
     if (blocker) {
       const remedy = "replace that or run it again, or call the step's own run";
       throw this.#notFinished(`is held by the member ${blocker.id}, which is ${blocker.status.state}; ${remedy}`);
+    }
+    const surplus = surplusOf(this.#stored);
+    if (surplus > 0) {
+      const remedy = "keep their arguments equal in every run, or call the step's own run";
+      throw this.#notFinished(`is held, because its submitter did not repeat ${surplus} of the members; ${remedy}`);
     }
     const { state, error } = await this.run();
     if (state === "delayed")

@@ -43,7 +43,7 @@ test("the final step is sent once all members are stored", async (t) => {
         .join()
         .replace(/b-[0-9a-f]{32}/, "b"),
     ),
-    ["jobs,b,true,true,,k,", "jobs,b,true,true,,k,", "jobs,,,,b,,high", "batches/web%7Cb,,,,,,"],
+    ["jobs,b,true,true,,k,", "jobs,b,true,true,,k,", "jobs,,,members=2,b,,high", "batches/web%7Cb,,,,,,"],
   );
 });
 
@@ -182,7 +182,19 @@ test("captured results throw for a success without its result", async () => {
   using jobs = capture(app);
   const { id } = await inverse.batch([2, 0]);
   await jobs.run();
-  await assert.rejects(read(inverse, id), /^ResultUnavailable: the member .* has no result/);
+  await assert.rejects(read(inverse, id), /^ResultUnavailable: a member has no result/);
+});
+
+test("a member that the last call has not repeated holds the captured step", async () => {
+  const { app, square, total, totals } = album();
+  using jobs = capture(app);
+  const earlier = await square.batch([1, 2]);
+  await square.batch([2, 3], { then: total.prepare("x"), resume: earlier.id });
+  assert.equal((await jobs.run()).length, 3);
+  const step = jobs.submitted[3];
+  await assert.rejects(total.job(step?.id ?? "").result(), /did not repeat 1 of the members/);
+  await step?.run();
+  assert.deepEqual(totals, [[1, 4, 9]]);
 });
 
 test("a further page is stored, or rejects its job", async () => {

@@ -1,6 +1,7 @@
 package sdksuite
 
 import (
+	"strings"
 	"time"
 
 	. "github.com/onsi/gomega" //nolint:staticcheck // the scenarios are tests
@@ -83,6 +84,14 @@ func (s Session) HeldSteps() {
 		s.Expect(s.call(flow, "result", step)).To(Equal(object{"label": "held", "results": []any{25.0}}))
 		s.Expect(correct(id)).To(isError("IdReused", "it has ended"))
 	}
+
+	// A submitter that runs again with other arguments leaves a member that may count twice.
+	_, name, _ := strings.Cut(s.call(flow, "batch", []int{1, 2}, object{}).(string), "|")
+	changed := s.call(flow, "batch", []int{2, 3}, object{"then": "changed", "resume": name})
+	s.expectCounts(changed, object{"total": 3, "succeeded": 3})
+	s.Expect(s.call(flow, "wait", s.finalStep(changed), object{"timeout": 0.5})).To(isError("NotFinished", "scheduled"))
+	s.Expect(s.call(flow, "cancel", s.finalStep(changed))).To(BeTrue())
+
 	s.Expect(correct("|local|unknown")).To(isError("NotFound", "is a full id"))
 }
 

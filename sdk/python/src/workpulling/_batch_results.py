@@ -44,5 +44,5 @@ def member_outcome(task: TaskCodec, item: dict[str, Any]) -> Any:
     if item["state"] != "confirmed" or not isinstance(outcome, ResultUnavailable):
         return outcome
     if "error" in item:
-        raise ResultUnavailable(f"the member {id} has no result: {outcome}; {_LOST_RESULT_ADVICE}", job_id=id)
+        raise ResultUnavailable(f"a member has no result: {outcome}; {_LOST_RESULT_ADVICE} (member {id})", job_id=id)
     raise outcome

@@ -164,6 +164,7 @@ class _FanOut(BulkSubmission):
             "Idempotency-Key": self._name,
             "Workpulling-Type": quote(step._type, safe=""),
             "Workpulling-After": self._name,
+            "Workpulling-Fan-Out": f"members={self._seen.total()}",
             "Workpulling-Cancellations": "0",
         }
         return Request("POST", "jobs", headers, step._body, options=step._options, repeats=True)
@@ -196,7 +197,8 @@ class _FanOut(BulkSubmission):
             if error.problem == "batch-sealed":
                 message = f"batch {self.batch} already has its final step, and takes no other members"
                 if self._in_job:
-                    raise Reject(f"{message}; give each call its own name, such as that of its page") from None
+                    advice = "keep the members' arguments equal in every run, or give each call its own name"
+                    raise Reject(f"{advice}, such as that of its page: {message}") from None
                 raise InvalidRequest(f"{message}; submit those without resume", problem=error.problem) from None
             if error.problem == "batch-cancelled" and self._in_job:
                 raise Reject(f"batch {self.batch} was cancelled; to start again, submit a new job") from None

@@ -44,9 +44,15 @@ class StoredJob:
 
     @property
     def is_blocked(self) -> bool:
-        """It is a final step that has not started, and a member has not succeeded."""
+        """It is a final step that has not started, and a member has not succeeded or is surplus."""
         is_untried = self.waits and self.answer is None
-        return is_untried and any(job.state != "confirmed" for job in self.members.values())
+        return is_untried and (self.surplus > 0 or any(job.state != "confirmed" for job in self.members.values()))
+
+    @property
+    def surplus(self) -> int:
+        """The number of members that the submitter of this final step has not sent."""
+        _, _, listed = self.headers.get("Workpulling-Fan-Out", "").partition("members=")
+        return len(self.members) - int(listed) if listed else 0
 
     @property
     def waits(self) -> bool:
@@ -153,6 +159,7 @@ class MemoryIntake:
                 return _problem(409, "already-finished", f"the job {earlier.id} has succeeded")
             if after := earlier.headers.get("Workpulling-After"):
                 headers = {**headers, "Workpulling-After": after}
+                headers |= {"Workpulling-Fan-Out": earlier.headers["Workpulling-Fan-Out"]}
             return store_event(earlier.id, json.loads(request.body))
         if key := headers.get("Idempotency-Key") or headers.get("Ce-Id"):
             type = unquote(headers.get("Workpulling-Type") or headers.get("Ce-Type", DEFAULT_TYPE))

@@ -275,6 +275,12 @@ class _Session:
                 "replace that or run it again, or call the step's own run"
             )
             raise NotFinished(message, problem="not-finished", job_id=final_step.id)
+        if surplus := final_step._stored.surplus:
+            message = (
+                f"the captured final step {final_step.id} is held, because its submitter did not repeat {surplus} "
+                "of the members; keep their arguments equal in every run, or call the step's own run"
+            )
+            raise NotFinished(message, problem="not-finished", job_id=final_step.id)
 
     def _claim(self, job: CapturedJob) -> bool:
         """Returns whether the job waits, and then keeps other threads from starting it."""
