@@ -144,6 +144,8 @@ func retryJob(ctx context.Context, flow *client.Flow, id, note string) (retried,
 		how := "with --replace"
 		if job.State == queue.StatusConfirmed {
 			how = "under a new id"
+		} else if fullIDOfTask.MatchString(job.ID) && job.Batch != "" {
+			how = "from an SDK, with this id and the option replace"
 		}
 		return retried{}, fmt.Errorf("job %q has finished (%s), and its payload is gone; submit it again %s", job.ID, jobjson.Word(job.State), how)
 	case jobtext.WaitsForBatch(job):

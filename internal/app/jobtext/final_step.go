@@ -12,7 +12,7 @@ import (
 
 // These sentences say what a person's action means for a final step.
 const (
-	StepReleased    = "A released step runs without the results of the members that have not succeeded."
+	StepReleased    = "A released step runs without the results of the members that have not succeeded, and with those of all others, including any copies."
 	StepCancelled   = "A cancelled step does not run, even if every member of its batch succeeds later."
 	MemberCancelled = "A cancelled member of a batch holds its final step, until you replace the member, or release or cancel the step."
 	StepNotCopied   = "A copy of a final step would belong to no batch. To run the step again, submit its batch under another name."

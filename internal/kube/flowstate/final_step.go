@@ -20,7 +20,8 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	switch {
 	case held.Surplus > 0:
 		cause = "is held, because " + waits.HoldCause("", "", held.Surplus)
-		remedy = "check them with " + f.Command("workpulling batches results "+f.Name+" "+argument(held.Batch, "BATCH")) + ", then " + remedy
+		remedy = "if so, cancel the step with " + f.jobCommand("cancel", step) + ", make the arguments equal in every run, and submit the batch again; " +
+			"if the last run only listed fewer items, start the step with " + f.jobCommand("retry", step)
 	case held.DeadLetter != "":
 		cause = fmt.Sprintf("waits for dead letter %q", held.DeadLetter)
 		remedy = "read why with " + f.ListDeadLetters() + ", then redrive it, or correct it in the console; to go on without its result, " + remedy

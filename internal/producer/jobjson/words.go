@@ -42,7 +42,7 @@ const LostResultsAdvice = "The output of `workpulling batches results` names the
 
 // LostResultsOfStepAdvice is LostResultsAdvice for a batch with a final step, which takes no other jobs.
 const LostResultsOfStepAdvice = "The output of `workpulling batches results` names the jobs whose result is lost, and why. A final step that reads the results " +
-	"fails without them. Correct what those jobs return, or raise that limit in the flow's spec.results. Then cancel the batch, and submit it again."
+	"fails without them. Correct what those jobs return, or raise the limits in the flow's spec.results. Then cancel the batch, and submit it again."
 
 // CorrectionAdvice says how to replace one member of a fan-out.
 const CorrectionAdvice = "To correct a job, submit it from an SDK with its full id and the option replace, or use Edit and submit again on a dead letter's page in the console."

@@ -143,19 +143,20 @@ func (s Service) describeFinalStep(ctx context.Context, b *batches.Batch, view *
 	case b.LacksStep(s.Producer.Batches().Now()):
 		view.FinalStep.State = jobjson.StepMissing
 		view.Blocked = "The submitter has stopped before it stored the final step, and members may be missing too. " +
-			"Let its job run again, or repeat its call with the batch's name as resume. To give up, cancel the batch."
+			"If that is a job, let it be retried, or redrive it. Otherwise repeat the call with the batch's name as resume. To give up, cancel the batch."
 	}
 }
 
 func remedyOf(hold batches.Hold) string {
-	const decide = "run the step with the results that it has, or cancel it."
+	const decide = "run the step with the results that it has, or cancel it. " + jobjson.CorrectionAdvice
 	switch {
 	case hold.Surplus > 0:
-		return "Check the batch's jobs, and then " + decide
+		return "If so, cancel the batch, make the arguments equal in every run, and submit it again. " +
+			"If the last run only listed fewer items, run the step, which then gets the results of all jobs."
 	case hold.Member.State == queue.StatusDeadLettered:
-		return "Redrive or correct each job that has not succeeded, " + decide + " " + jobjson.CorrectionAdvice
+		return "Redrive or correct each job that has not succeeded, " + decide
 	}
-	return "Correct each job that has not succeeded, " + decide + " " + jobjson.CorrectionAdvice
+	return "Correct each job that has not succeeded, " + decide
 }
 
 // heldSteps is Producer.ListJobs for jobjson.StateHeld.
