@@ -437,13 +437,13 @@ sdk: |
   | A Celery app with eight processes and its results in Redis | 580 jobs/s, 1.5 ms | On RabbitMQ: 530 jobs/s, 1.4 ms | **0.92** (0.81 to 1.12) | 1.12 (0.88 to 1.21) |
   | The same app | The same | On Redis: 750 jobs/s, 1.0 ms | **0.77** (0.58 to 0.90) | 1.45 (1.29 to 1.89) |
 sdk-fan-out: |
-  `make bench-sdk ARGS='--only python-fan-out celery-chord --rounds 2 --singles 10 --celery-pool prefork'` at commit f06e715b, on two cores of an AMD EPYC.
+  `make bench-sdk ARGS='--only python-fan-out celery-chord --rounds 2 --singles 10 --celery-pool prefork'` at commit b96e0b59, on two cores of an AMD EPYC.
 
   | System | Members/s |
   |---|---|
-  | Python SDK, `batch` with a final step | 4,700 |
-  | Celery's `chord` on RabbitMQ, with its results in Redis | 630 |
-  | **Ratio** | **7.5** (7.5 to 7.6) |
+  | Python SDK, `batch` with a final step | 4,000 |
+  | Celery's `chord` on RabbitMQ, with its results in Redis | 520 |
+  | **Ratio** | **7.9** (6.6 to 9.3) |
 sdk-processes: |
   Processes pay off when jobs compute. With 100 ms of work in each job, they finish 19 jobs a second, and threads 10:
   `make bench-sdk ARGS='--only python python-processes --compute-ms 100 --rounds 3 --jobs 40'` at commit 17ab1802, on two cores of an Intel Xeon.
