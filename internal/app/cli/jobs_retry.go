@@ -40,6 +40,7 @@ without the results of the members that have not succeeded.`,
 	checkFilter := addJobFilter(cmd, &filter, []string{jobjson.StateRetrying, jobjson.StateHeld, queue.StatusDeadLettered})
 	flags.addWithoutAll(cmd)
 	confirm.add(cmd)
+	cmd.Flags().Lookup("yes").Usage = "do not ask before releasing held steps"
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
 		if err := checkFilter(); err != nil {
 			return err
