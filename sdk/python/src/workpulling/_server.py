@@ -1,8 +1,10 @@
 """Runs a worker as the main program, and ends its process in time."""
 
+import asyncio
 import faulthandler
 import os
 import signal
+import socket
 import sys
 import threading
 import time
@@ -24,6 +26,15 @@ _KEEP_ALIVE_SECONDS = 365 * 86400
 
 class _Server(uvicorn.Server):
     signalled = False
+
+    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+        self._wake_until_started()
+        await super().startup(sockets)
+
+    def _wake_until_started(self) -> None:
+        """Python handles a signal that arrives just before the loop waits only when that wait ends."""
+        if not self.started:
+            asyncio.get_running_loop().call_later(0.1, self._wake_until_started)
 
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:
         if self.should_exit:
