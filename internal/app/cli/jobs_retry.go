@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/selection"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -139,7 +140,7 @@ func retryJob(ctx context.Context, flow *client.Flow, id, note string) (retried,
 	case job.State == queue.StatusDeadLettered:
 		_, err = flow.Redrive(ctx, client.DeadLetterFilter{ID: job.ID}, note)
 		return retried{job.ID, "redriven"}, err
-	case job.State != queue.StatusStored && jobtext.IsFinalStep(job.ID):
+	case job.State != queue.StatusStored && waits.IsFinalStep(job.ID):
 		return retried{}, fmt.Errorf("job %q has finished (%s). %s", job.ID, jobjson.Word(job.State), jobtext.StepNotCopied)
 	case job.State != queue.StatusStored:
 		how := "with --replace"

@@ -17,6 +17,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/base/textenc"
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 )
 
 const (
@@ -60,7 +61,7 @@ func (s *Server) editFormView(r *http.Request) (string, any) {
 		if err != nil {
 			return draft{}, err
 		}
-		if job.State == "confirmed" && jobtext.IsFinalStep(job.ID) {
+		if job.State == "confirmed" && waits.IsFinalStep(job.ID) {
 			return draft{}, &client.Error{Kind: client.ErrConflict, Message: jobtext.StepNotCopied}
 		}
 		event, err := flow.Event(ctx, job)

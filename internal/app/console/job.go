@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 )
 
 const (
@@ -35,7 +36,7 @@ type jobPage struct {
 // StepWarning says what cancelling the job means for a final step, or is empty.
 func (p jobPage) StepWarning() string {
 	switch {
-	case jobtext.IsFinalStep(p.Job.Value.ID):
+	case waits.IsFinalStep(p.Job.Value.ID):
 		return jobtext.StepCancelled
 	case jobtext.Unreleased(p.Step):
 		return jobtext.MemberCancelled

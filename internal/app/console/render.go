@@ -17,6 +17,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 )
 
 //go:embed templates
@@ -29,7 +30,7 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	"readable": jobjson.Readable, "state": jobjson.Word, "shortID": shortID, "retrying": jobtext.Retrying,
 	"failure": jobtext.Failure, "group": jobtext.Group, "warning": jobtext.Warning, "waitsFor": jobtext.WaitsFor,
 	"logGap": jobtext.LogGap, "missingLogs": jobtext.MissingLogs, "toEmpty": jobtext.SecondsToEmpty, "spans": spansOf,
-	"isFinalStep": jobtext.IsFinalStep, "waitsForBatch": jobtext.WaitsForBatch, "stepReleased": func() string { return jobtext.StepReleased },
+	"isFinalStep": waits.IsFinalStep, "waitsForBatch": jobtext.WaitsForBatch, "stepReleased": func() string { return jobtext.StepReleased },
 	"depth": func(n *int64) string { return formatNumber(*n) },
 	// checksum gives an element an id, by which it keeps the focus when its list changes.
 	"checksum": func(s string) uint32 { return crc32.ChecksumIEEE([]byte(s)) },

@@ -1,8 +1,6 @@
 package jobtext
 
 import (
-	"strings"
-
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
@@ -18,13 +16,10 @@ const (
 	StepNotCopied   = "A copy of a final step would belong to no batch. To run the step again, submit its batch under another name."
 )
 
-// IsFinalStep reports whether an id is that of a batch's final step.
-func IsFinalStep(id string) bool { return strings.HasPrefix(id, waits.FinalStepPrefix) }
-
 // WaitsForBatch reports whether a job is a final step that has not been released. Unlike a step in a
 // back-off, it has no start time.
 func WaitsForBatch(job client.Job) bool {
-	return IsFinalStep(job.ID) && job.Phase == waits.Scheduled && job.NotBefore.IsZero()
+	return waits.IsFinalStep(job.ID) && job.Phase == waits.Scheduled && job.NotBefore.IsZero()
 }
 
 // Unreleased is WaitsForBatch for the step of a client.Batch.

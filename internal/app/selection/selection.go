@@ -37,7 +37,7 @@ type Count struct {
 
 func (c *Count) add(job client.Job) {
 	c.Jobs++
-	if jobtext.IsFinalStep(job.ID) {
+	if waits.IsFinalStep(job.ID) {
 		c.FinalSteps++
 	}
 	if jobtext.WaitsForBatch(job) {
@@ -59,7 +59,7 @@ func OfJobs(ctx context.Context, flow Flow, jobs []client.Job) (c Count) {
 	stepSelected := map[string]bool{} // by batch
 	for _, job := range jobs {
 		c.add(job)
-		stepSelected[job.Batch] = stepSelected[job.Batch] || jobtext.IsFinalStep(job.ID)
+		stepSelected[job.Batch] = stepSelected[job.Batch] || waits.IsFinalStep(job.ID)
 	}
 	for id, selected := range stepSelected {
 		if id == "" || selected {

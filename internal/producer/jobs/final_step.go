@@ -17,12 +17,11 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-func isFinalStep(id string) bool { return strings.HasPrefix(id, waits.FinalStepPrefix) }
-
 // submitFinalStep stores a job that waits for the request's batch, and seals that batch.
 func (s Service) submitFinalStep(ctx context.Context, r Request, e *Entry) {
 	id := batches.ID(r.Owner, r.Name)
-	if e.becomeFinalStep(id); e.Err != nil {
+	e.becomeFinalStep(id)
+	if e.Err != nil {
 		return
 	}
 	known, err := s.Producer.Batches().Link(ctx, r.Submission)
@@ -45,15 +44,16 @@ func (s Service) replaceFinalStep(ctx context.Context, r Request, e *Entry) {
 		r.store(ctx, entries)
 		return
 	}
-	err := batches.ErrNoBatch // only a step that exists proves the caller's right to its batch
-	if e.Plan.Replaces != nil {
-		err = s.Producer.Batches().Relink(ctx, id)
+	found := false
+	if e.Plan.Replaces != nil { // only a step that exists proves the caller's right to its batch
+		var err error
+		found, err = s.Producer.Batches().Relink(ctx, id)
+		e.Err = joinError(id, err)
 	}
-	if errors.Is(err, batches.ErrNoBatch) {
+	if e.Err == nil && !found {
 		e.Err = &Error{Problem: AlreadyFinished, Text: "the final step or its batch is no longer kept, so nothing was replaced; submit a new batch"}
 		return
 	}
-	e.Err = joinError(id, err)
 	r.store(ctx, entries)
 	s.replan(ctx, r, entries)
 	s.seal(ctx, r, id, e)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -92,7 +93,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 		s.submitFinalStep(ctx, r, all[0])
 		return
 	}
-	if r.Replace && len(all) == 1 && isFinalStep(all[0].Job.MessageID) {
+	if r.Replace && len(all) == 1 && waits.IsFinalStep(all[0].Job.MessageID) {
 		s.replaceFinalStep(ctx, r, all[0])
 		return
 	}

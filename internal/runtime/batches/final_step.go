@@ -14,8 +14,6 @@ import (
 var (
 	// ErrSealed refuses a new member of a batch that has its final step.
 	ErrSealed = errors.New("the batch already has its final step")
-	// ErrNoBatch refuses the replacement of a final step whose batch is gone.
-	ErrNoBatch = errors.New("the batch is gone")
 
 	errRecounting = errors.New("its members have changed during the check")
 )
@@ -100,7 +98,8 @@ func (t *Tracker) Link(ctx context.Context, s Submission) (known *Member, err er
 }
 
 // Relink is Link for a job that is to replace the final step of the batch with an id.
-func (t *Tracker) Relink(ctx context.Context, id string) error {
+// It reports whether that batch still exists.
+func (t *Tracker) Relink(ctx context.Context, id string) (found bool, err error) {
 	b, err := t.update(ctx, 0, func(x *transaction) *Batch {
 		b := x.named(id)
 		if b != nil {
@@ -108,10 +107,7 @@ func (t *Tracker) Relink(ctx context.Context, id string) error {
 		}
 		return b
 	})
-	if err == nil && b == nil {
-		return ErrNoBatch
-	}
-	return err
+	return b != nil, err
 }
 
 // Seal records the stored final step of the batch with an id, and closes the batch. It then returns

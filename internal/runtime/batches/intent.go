@@ -195,17 +195,8 @@ func (x *transaction) known(s *Submission, b *Batch) map[string]Member {
 // acknowledged removes the records whose jobs are not acknowledged. Their repeats must reach the queue,
 // which otherwise keeps them as orphans.
 func (x *transaction) acknowledged(records []Member) []Member {
-	if len(records) == 0 || x.err != nil {
-		return nil
-	}
-	sequences := make([]int64, len(records))
-	for i, m := range records {
-		sequences[i] = m.Sequence
-	}
-	var jobs []queue.JobInfo
-	jobs, x.err = x.options.Queue.DescribeJobs(x.ctx, sequences)
 	orphans := map[queue.JobRef]bool{}
-	for _, job := range jobs {
+	for _, job := range describeJobs(x, records, func(m Member) int64 { return m.Sequence }) {
 		orphans[job.JobRef] = !job.Accepted
 	}
 	return slices.DeleteFunc(records, func(m Member) bool { return orphans[m.Ref()] && !m.Corrected })

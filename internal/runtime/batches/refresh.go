@@ -119,16 +119,8 @@ func (x *transaction) apply(changes map[string]change) {
 
 // refresh copies the states of members from the queue.
 func (x *transaction) refresh(members []membership, changes map[string]change) {
-	if len(members) == 0 || x.err != nil {
-		return
-	}
-	sequences := make([]int64, len(members))
-	for i, m := range members {
-		sequences[i] = m.Sequence
-	}
-	jobs, err := x.options.Queue.DescribeJobs(x.ctx, sequences)
-	if err != nil {
-		x.err = err
+	jobs := describeJobs(x, members, func(m membership) int64 { return m.Sequence })
+	if x.err != nil {
 		return
 	}
 	for i, m := range members {
@@ -171,6 +163,19 @@ func (x *transaction) refreshForgotten(m membership, c change) {
 		m.Sequence, state = c.sequence, c.outcome
 	}
 	m.batch.setState(m.Member, state, x.now)
+}
+
+// describeJobs reads the job that each item names. It returns nothing after an error.
+func describeJobs[T any](x *transaction, items []T, sequenceOf func(T) int64) (jobs []queue.JobInfo) {
+	if len(items) == 0 || x.err != nil {
+		return nil
+	}
+	sequences := make([]int64, len(items))
+	for i, item := range items {
+		sequences[i] = sequenceOf(item)
+	}
+	jobs, x.err = x.options.Queue.DescribeJobs(x.ctx, sequences)
+	return jobs
 }
 
 func (x *transaction) inspect(id string) (job queue.JobDetails, ok bool) {

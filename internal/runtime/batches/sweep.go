@@ -102,17 +102,8 @@ func (x *transaction) findKept(b *Batch) (queue.JobRef, bool) {
 // end, counts for a day.
 func (x *transaction) kept(refs []queue.JobRef) map[queue.JobRef]bool {
 	refs = slices.DeleteFunc(slices.Compact(slices.Clone(refs)), func(ref queue.JobRef) bool { return ref.MessageID == "" })
-	if len(refs) == 0 || x.err != nil {
-		return nil
-	}
-	sequences := make([]int64, len(refs))
-	for i, ref := range refs {
-		sequences[i] = ref.StoreSeq
-	}
-	var jobs []queue.JobInfo
-	jobs, x.err = x.options.Queue.DescribeJobs(x.ctx, sequences)
 	kept := map[queue.JobRef]bool{}
-	for _, job := range jobs {
+	for _, job := range describeJobs(x, refs, func(ref queue.JobRef) int64 { return ref.StoreSeq }) {
 		kept[job.JobRef] = job.MessageID != "" && (job.Accepted || x.now.Sub(job.StoredAt) < openLifetime)
 	}
 	var ids []string

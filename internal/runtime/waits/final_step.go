@@ -18,6 +18,9 @@ const (
 	FinalStepDelay = 3650 * 24 * time.Hour
 )
 
+// IsFinalStep reports whether a job's id is that of a final step.
+func IsFinalStep(id string) bool { return strings.HasPrefix(id, FinalStepPrefix) }
+
 // HoldCause says why a final step is held: because of a member in a state, or of surplus members that its
 // submitter has not sent, or both. The member's id can be empty.
 func HoldCause(member, state string, surplus int64) string {
@@ -39,5 +42,5 @@ func HoldCause(member, state string, surplus int64) string {
 
 // ForBatch reports whether a stored job is a final step that has not been released.
 func ForBatch(id string, storedAt, notBefore time.Time) bool {
-	return strings.HasPrefix(id, FinalStepPrefix) && notBefore.Sub(storedAt) > FinalStepDelay/2
+	return IsFinalStep(id) && notBefore.Sub(storedAt) > FinalStepDelay/2
 }
