@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )

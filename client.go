@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

@@ -14,14 +14,14 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
-	"github.com/workpulling/workpulling/internal/runtime/store"
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
+	"github.com/workpulling/workpulling/runtime/store"
+	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

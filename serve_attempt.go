@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
+	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
 // appAttempt is the attemptControl of Serve and RunJob. The sidecar passes its reports to an endpoint.Attempt.

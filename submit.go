@@ -11,10 +11,10 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
 // Receipt says that a job is stored, or what became of an earlier submission under its ID.

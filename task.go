@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Task is a named function that runs as a job. Its input travels as JSON. Use struct{} for no input or result.

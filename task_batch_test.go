@@ -15,11 +15,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // fanOutBed has a task square, which rejects negative numbers, and a final step that lists its results.

@@ -7,7 +7,7 @@ import (
 
 	"go.opentelemetry.io/otel/propagation"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/jobs"
 )
 
 // Submitter is a *Client, a *Producer, the result of [InTx], or a test's replacement for them.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
 var errUniqueNeedsSubmit = fmt.Errorf("%w: only Submit takes a job with the option Unique", protocol.ErrInvalid)

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/backup"
+	"github.com/workpulling/workpulling/runtime/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // Batches returns one page of batches, the newest first. It pages like Jobs.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // DeadLetterFilter selects dead letters. A zero field matches all of them.

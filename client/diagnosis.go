@@ -14,9 +14,9 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/redact"
 )
 
 // diagnose returns the most urgent finding, and the others that need a person. The producer and the

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobid"
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // Content is a payload or a result.

@@ -17,7 +17,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // RunSchedule adds a run to one of the flow's spec.schedules, and returns the id of its job. It returns

@@ -15,8 +15,8 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // Submission is a job to submit.

@@ -1,6 +1,6 @@
 package client
 
-import "github.com/workpulling/workpulling/internal/producer/jobjson"
+import "github.com/workpulling/workpulling/runtime/jobjson"
 
 // The types of a producer's answers.
 type (

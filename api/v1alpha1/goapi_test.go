@@ -13,9 +13,9 @@ import (
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/settings"
 	"github.com/workpulling/workpulling/test/integration/apicases"
 )
 

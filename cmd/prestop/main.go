@@ -2,7 +2,7 @@
 // may have no shell and no C library. With -probe it runs the container's readiness probe instead
 // and reports the result to the sidecar.
 //
-// Under the names launcher and workpulling-job it is the programs of internal/worker/launcher. They need
+// Under the names launcher and workpulling-job it is the programs of sidecar/worker/launcher. They need
 // the same libraries, so one binary keeps the image and the copy in each pod small.
 //
 // Invariants:
@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/worker/appprobe"
-	"github.com/workpulling/workpulling/internal/worker/launcher"
 	"github.com/workpulling/workpulling/sidecar/prestop"
+	"github.com/workpulling/workpulling/sidecar/worker/appprobe"
+	"github.com/workpulling/workpulling/sidecar/worker/launcher"
 )
 
 func main() {

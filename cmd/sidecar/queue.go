@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/workpulling/workpulling/internal/producer/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
+	"github.com/workpulling/workpulling/sidecar/producer/queuespec"
 )
 
 // databaseFlags are the flags of the commands that administer a PostgreSQL queue.

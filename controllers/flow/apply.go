@@ -13,11 +13,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/internal/patch"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/patch"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

@@ -8,12 +8,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // ending is what the deletion of a flow waits for.

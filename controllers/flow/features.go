@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/flowstats"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/features"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
-	"github.com/workpulling/workpulling/internal/operator/features"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )

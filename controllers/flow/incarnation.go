@@ -13,7 +13,7 @@ import (
 	"k8s.io/client-go/tools/events"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

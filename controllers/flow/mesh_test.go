@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/mesh"
+	"github.com/workpulling/workpulling/controllers/internal/mesh"
 )
 
 // Istio sends mTLS to exactly the ports that the headless Service lists. A strict proxy accepts

@@ -6,10 +6,10 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/children"
 	"github.com/workpulling/workpulling/controllers/internal/runtimeedit"
+	"github.com/workpulling/workpulling/controllers/internal/usermetadata"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/usermetadata"
 )
 
 // builder returns the builder of the flow's producer.

@@ -8,11 +8,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/controllers/internal/runtimeedit"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
 )
 
 func (o *observation) producerAvailable(a applied) conditions.Condition {

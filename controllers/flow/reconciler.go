@@ -16,13 +16,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/flowstats"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/patch"
+	"github.com/workpulling/workpulling/controllers/metrics"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
-	"github.com/workpulling/workpulling/internal/operator/metrics"
-	"github.com/workpulling/workpulling/internal/operator/patch"
 )
 
 // +kubebuilder:rbac:groups=workpulling.dev,resources=workpullingflows,verbs=get;list;watch;patch

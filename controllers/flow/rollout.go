@@ -8,8 +8,8 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/internal/runtimeedit"
+	"github.com/workpulling/workpulling/controllers/internal/usermetadata"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/operator/usermetadata"
 )
 
 // onDelete lets a StatefulSet's template change while its pods keep running.

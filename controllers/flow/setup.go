@@ -24,9 +24,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/panics"
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

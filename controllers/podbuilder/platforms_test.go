@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/mesh"
+	"github.com/workpulling/workpulling/controllers/internal/mesh"
 )
 
 // annotatedPods returns a pod of each role whose template has the annotations.

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/workpulling/workpulling/internal/kube/prestophook"
+	"github.com/workpulling/workpulling/controllers/internal/prestophook"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

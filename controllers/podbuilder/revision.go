@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/kube/spechash"
+	"github.com/workpulling/workpulling/controllers/internal/spechash"
 )
 
 // Revision is what the user asks a worker to be: the template, the flows and the command. Nothing else is in it.

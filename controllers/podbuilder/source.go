@@ -12,10 +12,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/kube/spechash"
-	"github.com/workpulling/workpulling/internal/operator/mesh"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
+	"github.com/workpulling/workpulling/controllers/internal/mesh"
+	"github.com/workpulling/workpulling/controllers/internal/spechash"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/features"
-	"github.com/workpulling/workpulling/internal/operator/mesh"
+	"github.com/workpulling/workpulling/controllers/internal/features"
+	"github.com/workpulling/workpulling/controllers/internal/mesh"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

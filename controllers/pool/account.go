@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 )
 
 // accountCheck is the result of looking for other pods under a ServiceAccount.

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/controllers/children"
 )
 
 func controllerRef(pool *v1alpha1.WorkerPool) metav1.OwnerReference {

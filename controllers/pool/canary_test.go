@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )

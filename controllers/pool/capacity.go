@@ -15,8 +15,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/controllers/certs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

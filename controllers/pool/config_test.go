@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/features"
+	"github.com/workpulling/workpulling/controllers/internal/features"
 )
 
 func TestSettingsThatAReleasedSidecarIgnoresRollTheRuntime(t *testing.T) {

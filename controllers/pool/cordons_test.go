@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/controllers/workercontrol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

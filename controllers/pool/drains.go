@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/panics"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/operator/panics"
 )
 
 // idleMarkRate is how many idle workers of all pools are marked per second. A large fleet that falls

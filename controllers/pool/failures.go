@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

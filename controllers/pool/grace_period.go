@@ -8,9 +8,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/prestophook"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/kube/prestophook"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
 )
 
 // drainCoversJobs names the setting or the pods that end a drain before a job's time is up.

@@ -15,9 +15,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/disruption"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // disruptionChanged ignores new nodes: at startup every pool is reconciled anyway.

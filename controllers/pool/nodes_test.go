@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/disruption"
+	"github.com/workpulling/workpulling/controllers/disruption"
 )
 
 func (b *workerBuilder) displaced() *workerBuilder { b.w.node.displaced = true; return b }

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/operator/disruption"
+	"github.com/workpulling/workpulling/controllers/disruption"
 )
 
 // planLeaving plans the next step of each worker that is already draining.

@@ -8,9 +8,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/internal/usermetadata"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/usermetadata"
 )
 
 func (r *Reconciler) builder() podbuilder.Builder {

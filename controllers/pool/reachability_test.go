@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/controllers/workercontrol"
 	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )

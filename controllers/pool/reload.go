@@ -8,8 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/workpulling/workpulling/controllers/children"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

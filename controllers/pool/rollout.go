@@ -9,9 +9,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 

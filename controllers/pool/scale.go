@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 )
 
 // scaleAction is a change of replicas that the operator makes.

@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/metrics"
+	"github.com/workpulling/workpulling/controllers/metrics"
 )
 
 // scaler is a scale subresource that answers with err.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
-	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/controllers/workercontrol"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"

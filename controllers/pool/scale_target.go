@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/scaling/sizing"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/panics"
+	"github.com/workpulling/workpulling/controllers/panics"
 )
 
 // indexPlannedEachSecond indexes pools by plannedEachSecond.

@@ -24,11 +24,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
-	"github.com/workpulling/workpulling/internal/operator/metrics"
-	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/flowstats"
+	"github.com/workpulling/workpulling/controllers/metrics"
+	"github.com/workpulling/workpulling/controllers/workercontrol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )

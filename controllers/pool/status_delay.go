@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 )
 
 // scalingReasons are the reasons that a pool goes through when it scales without a problem.

@@ -2,9 +2,9 @@ package pool
 
 import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/internal/kube/decoding"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
 )
 
 func (o *observation) unreadable() bool { return decoding.SpecError(o.pool) != nil }

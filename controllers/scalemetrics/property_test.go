@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )

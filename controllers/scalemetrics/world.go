@@ -10,7 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/controllers/flowstats"
 )
 
 // World is all that a Snapshot depends on. Nothing in it is changed.

@@ -24,15 +24,15 @@ import (
 	crsource "sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/flowstats"
+	"github.com/workpulling/workpulling/controllers/internal/conditions"
+	"github.com/workpulling/workpulling/controllers/internal/patch"
+	"github.com/workpulling/workpulling/controllers/metrics"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
+	"github.com/workpulling/workpulling/controllers/panics"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/conditions"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
-	"github.com/workpulling/workpulling/internal/operator/metrics"
-	"github.com/workpulling/workpulling/internal/operator/panics"
-	"github.com/workpulling/workpulling/internal/operator/patch"
 )
 
 // +kubebuilder:rbac:groups=workpulling.dev,resources=jobsources,verbs=get;list;watch;patch

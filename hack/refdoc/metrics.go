@@ -12,19 +12,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/metrics"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/app/scaler"
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/metrics"
-	"github.com/workpulling/workpulling/internal/producer/problemgauge"
-	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/transport"
+	"github.com/workpulling/workpulling/sidecar/producer/problemgauge"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // cancelState says how far the cancellation of a job has come. Until cancelFinal a success stands.

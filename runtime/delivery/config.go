@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/history"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 // ControllerConfig holds the tunables of the Controller. The zero value is not usable: start from DefaultControllerConfig.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 // move replaces the producer by one at a new address, after it has been away for some time.

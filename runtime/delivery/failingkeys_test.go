@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // addKeys submits n jobs for each of some keys.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/history"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 // This file carries an attempt's log and input from the Consumer to the job's history.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // jobTable finds the live jobs, accounts for the payloads in memory, and ends back-offs on time.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // The limits of the whole flow count a dispatch as a start. The pacer makes that true.

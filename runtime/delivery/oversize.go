@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // oversizeRetry is how long a job that is too large for every free worker waits for one that can receive it.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 func TestLargeJobWaitsForAWorkerThatAnnouncesSupport(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 const (

@@ -3,8 +3,8 @@ package delivery
 import (
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // uncountedFactor times MaxAttempts is how many deliveries may end without using an attempt.

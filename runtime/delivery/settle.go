@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/history"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // settler decides what becomes of a job after a try: a durable end, a back-off, or the backlog.

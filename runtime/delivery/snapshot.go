@@ -6,8 +6,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Holds returns the job that is stored and, as far as this Controller knows, not durably settled.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // stall returns Stats.Stall. The text holds no counts, because every change of it is a status write.

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/history"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/revisions"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Random is the source of everything random in the machines. ID returns a fresh unguessable id of at least 128 bits in

@@ -5,9 +5,9 @@ import (
 	"unique"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
-	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/tasks"
 )
 
 // This file has the uses of a job's CloudEvents type, which names its task.

@@ -1,8 +1,8 @@
 package delivery
 
 import (
-	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/tasks"
 )
 
 // Todo is what the host of a Controller must do after a step, in the order of Actions. What there is to do for every single job stands in

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // world hosts one Controller and any number of Consumers over a memory queue and a perfect, immediate network, whose faults a

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // write sends the next batch if none is in flight and there is something to write. A host

@@ -1,7 +1,7 @@
 package endpoint
 
 import (
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

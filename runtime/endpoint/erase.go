@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // Erase removes the history and the result of a settled job, and keeps its id. audit records who did it

@@ -6,9 +6,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/workpulling/workpulling/internal/runtime/store"
-	"github.com/workpulling/workpulling/internal/runtime/summaries"
+	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // This file adds to the queue's records what they lack: types, and the summaries of finished jobs.

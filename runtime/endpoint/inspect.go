@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
-	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // The default and the bound of JobQuery.Limit in a list.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/workpulling/workpulling/internal/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

@@ -3,8 +3,8 @@ package endpoint_test
 import (
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/occurrences"
 )
 
 func TestAStreamCannotTakeTheIDOfAnOccurrence(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // Capabilities returns the queue's capabilities, or ErrUnavailable until it has been loaded.

@@ -11,12 +11,12 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/base/history"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
-	"github.com/workpulling/workpulling/internal/runtime/store"
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/settings"
+	"github.com/workpulling/workpulling/runtime/store"
+	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

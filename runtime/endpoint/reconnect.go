@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

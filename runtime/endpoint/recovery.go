@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 // Recover restarts a flow after a terminal failure, with a new Controller that loads the queue

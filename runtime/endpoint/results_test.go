@@ -6,11 +6,11 @@ import (
 
 	clocktesting "k8s.io/utils/clock/testing"
 
-	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 func TestEvictionsAreReportedForAWhile(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/workpulling/workpulling/internal/runtime/occurrences"
-	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

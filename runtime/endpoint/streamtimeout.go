@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/traffic"
 )
 
 // errSilent ends a producer stream that says nothing, so that others get its credit.

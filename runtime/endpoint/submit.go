@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/runtime/occurrences"
+	"github.com/workpulling/workpulling/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/summaries"
-	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/tasks"
 )
 
 // taskRecorder counts attempts by task, and keeps the summaries of finished jobs.

@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
 // tracedHandler runs each attempt of next in a span.

@@ -8,11 +8,11 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/tracing/tracingtest"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

@@ -11,10 +11,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

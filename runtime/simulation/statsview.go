@@ -3,8 +3,8 @@ package simulation
 import (
 	"slices"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // statsView is the part of a controllerView that checks the Controller's Stats.

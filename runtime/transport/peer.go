@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/traffic"
 )
 
 // DefaultDialTimeout limits one attempt, including name resolution and the TLS handshake, so that

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/traffic"
 )
 
 // Keepalives detect half-open connections (B-170) on streams without the protocol's faster heartbeats.

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/traffic"
 )
 
 // CreditsKey is the metadata key with which a Produce stream asks for a different limit on its

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )

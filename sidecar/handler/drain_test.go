@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 	clocktesting "k8s.io/utils/clock/testing"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 	"github.com/workpulling/workpulling/sidecar/handler"
 	"github.com/workpulling/workpulling/sidecar/handler/apptest"

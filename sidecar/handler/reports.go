@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )

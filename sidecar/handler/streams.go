@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"

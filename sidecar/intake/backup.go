@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/producer/backup"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/backup"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

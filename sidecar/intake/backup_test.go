@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/producer/backup"
+	"github.com/workpulling/workpulling/runtime/backup"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/intake"

@@ -3,9 +3,9 @@ package intake
 import (
 	"net/http"
 
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
-	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobs"
 )
 
 func listBatches(w http.ResponseWriter, r *http.Request, s jobs.Service) error {

@@ -7,7 +7,7 @@ import (
 	"mime"
 	"net/http"
 
-	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

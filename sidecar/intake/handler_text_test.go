@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/redact"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 

@@ -10,12 +10,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/settings"
+	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

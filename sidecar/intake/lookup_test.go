@@ -9,8 +9,8 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling"
-	jobservice "github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	jobservice "github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"

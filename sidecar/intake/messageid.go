@@ -1,7 +1,7 @@
 package intake
 
 import (
-	"github.com/workpulling/workpulling/internal/producer/jobid"
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

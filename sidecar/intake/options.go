@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // reservedPrefix starts the names of this project's headers and CloudEvents extensions.

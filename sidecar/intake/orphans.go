@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

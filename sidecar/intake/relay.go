@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/jobs"
 )
 
 // Route says where the jobs of a flow are taken at the moment.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/producer/flowreport"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/kube/flowreport"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

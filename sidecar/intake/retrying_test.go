@@ -12,8 +12,8 @@ import (
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/client"
-	jobservice "github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	jobservice "github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"

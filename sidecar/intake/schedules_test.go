@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	service "github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	service "github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )

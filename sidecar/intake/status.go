@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/kube/flowreport"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/flowreport"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

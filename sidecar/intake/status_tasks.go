@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/tasks"
 )
 
 // maxNewTasks bounds the rows of tasks that only run, because submitters can make up any number.

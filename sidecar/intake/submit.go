@@ -8,13 +8,13 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
-	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Bounds of ?wait=confirmed.

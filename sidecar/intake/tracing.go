@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
 // submitSpans are the spans of jobs that are stored together, in their order; nil without tracing.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/tracing/tracingtest"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 

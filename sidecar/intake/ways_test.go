@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling"
-	jobservice "github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	jobservice "github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/intake"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
-	"github.com/workpulling/workpulling/sidecar/drain"
+	"github.com/workpulling/workpulling/sidecar/internal/drain"
 	"github.com/workpulling/workpulling/sidecar/prestop"
 )
 

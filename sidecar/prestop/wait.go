@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/sidecar/drain"
+	"github.com/workpulling/workpulling/sidecar/internal/drain"
 )
 
 // retryEvery is how often a missing or restarting sidecar is asked again.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )

@@ -11,10 +11,10 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/process/heap"
-	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // boundedQueue is a queue that is full while the heap is, and bounds the reads that run at once.

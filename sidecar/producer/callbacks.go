@@ -5,9 +5,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/producer/callback"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/sidecar/producer/callback"
 )
 
 // envCallbackToken holds the callback's bearer token. Users set it in spec.runtime.env.

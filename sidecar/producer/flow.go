@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/workpulling/workpulling/internal/kube/flowreport"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/flowreport"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"

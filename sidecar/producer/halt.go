@@ -8,9 +8,9 @@ import (
 	"os"
 
 	"github.com/workpulling/workpulling/internal/base/atomicfile"
-	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/config"
 )

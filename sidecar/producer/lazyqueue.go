@@ -9,13 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/producer/position"
-	"github.com/workpulling/workpulling/internal/producer/queuespec"
-	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
+	"github.com/workpulling/workpulling/sidecar/producer/position"
+	"github.com/workpulling/workpulling/sidecar/producer/queuespec"
 )
 
 // errClosed and errNotOpen are retriable, like every error that package queue does not define.

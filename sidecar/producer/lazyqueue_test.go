@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // busy is a back-end that has a slow operation under way: closing it takes until that ends.

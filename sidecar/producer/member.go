@@ -11,14 +11,14 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/internal/producer/callback"
-	"github.com/workpulling/workpulling/internal/producer/schedules"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/intake"
+	"github.com/workpulling/workpulling/sidecar/producer/callback"
+	"github.com/workpulling/workpulling/sidecar/producer/internal/schedules"
 )
 
 // Lease is the flow's Kubernetes Lease. *fencing.Lease implements it.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 var _ store.SnapshotWatcher = (*postgres.Queue)(nil)

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/workpulling/workpulling/internal/producer/position"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/sidecar/producer/position"
 )
 
 // openPosition gives the guard what earlier processes and the operator know of the queue.

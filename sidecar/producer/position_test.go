@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/producer/position"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/sidecar/producer/position"
 )
 
 // resume changes the nonce once, and expects the flow to run and to report the loss, if any.

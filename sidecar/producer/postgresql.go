@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/producer/queuespec"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/settings"
+	"github.com/workpulling/workpulling/sidecar/producer/queuespec"
 )
 
 // errNoConnection means that the Secret with the connection string, or its key, is missing.

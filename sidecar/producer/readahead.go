@@ -4,9 +4,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/waits"
 	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
 )
 

@@ -3,9 +3,9 @@ package producer
 import (
 	"context"
 
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/producer/schedules"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/sidecar/producer/internal/schedules"
 )
 
 // schedules returns nil while this member stands by.

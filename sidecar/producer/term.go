@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/internal/producer/schedules"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/sidecar/producer/internal/schedules"
 )
 
 // lead runs a leader term until ctx ends, another member fences it, or loads have failed for so long

@@ -9,13 +9,13 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/worker/appprobe"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/sidecar/handler"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
+	"github.com/workpulling/workpulling/sidecar/worker/appprobe"
 )
 
 // errNotStream refuses the stream of an app whose pool is configured for HTTP.

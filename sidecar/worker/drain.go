@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/sidecar/control"
-	"github.com/workpulling/workpulling/sidecar/drain"
+	"github.com/workpulling/workpulling/sidecar/internal/drain"
 )
 
 // hookWorker is the worker as the preStop hook sees it.

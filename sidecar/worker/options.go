@@ -9,8 +9,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/worker/appprobe"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/sidecar/worker/appprobe"
 )
 
 // Options configure a sidecar. An empty socket, address or RunningFile turns that feature off.

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/internal/worker/appprobe"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/handler/apptest"
+	"github.com/workpulling/workpulling/sidecar/worker/appprobe"
 )
 
 func TestJobsWaitForProbes(t *testing.T) {

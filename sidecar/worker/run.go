@@ -18,18 +18,18 @@ import (
 
 	"github.com/workpulling/workpulling/internal/process/health"
 	"github.com/workpulling/workpulling/internal/process/heap"
-	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/worker/appprobe"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/sidecar/config"
 	"github.com/workpulling/workpulling/sidecar/control"
-	"github.com/workpulling/workpulling/sidecar/drain"
 	"github.com/workpulling/workpulling/sidecar/handler"
+	"github.com/workpulling/workpulling/sidecar/internal/drain"
 	"github.com/workpulling/workpulling/sidecar/running"
 	"github.com/workpulling/workpulling/sidecar/socket"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
+	"github.com/workpulling/workpulling/sidecar/worker/appprobe"
 )
 
 // Sidecar is one worker sidecar. New creates it, and Run runs it.

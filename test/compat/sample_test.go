@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
-	"github.com/workpulling/workpulling/internal/producer/backup"
+	"github.com/workpulling/workpulling/runtime/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/runtime/occurrences"
+	"github.com/workpulling/workpulling/runtime/occurrences"
 	"github.com/workpulling/workpulling/test/prober"
 )
 

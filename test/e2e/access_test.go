@@ -20,8 +20,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	wpclient "github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/redact"
 )
 
 var _ = Describe("The roles of people", Label("access"), func() {

@@ -11,8 +11,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/workpulling/workpulling"
-	"github.com/workpulling/workpulling/internal/runtime/tracing"
-	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
+	"github.com/workpulling/workpulling/runtime/tracing"
+	"github.com/workpulling/workpulling/runtime/tracing/tracingtest"
 )
 
 func caller(t *testing.T, n byte) context.Context {

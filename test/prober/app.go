@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Environment of the app: EnvApp is where it listens, EnvLedger its file.

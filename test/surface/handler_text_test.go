@@ -22,9 +22,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/workpulling/workpulling"
-	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/redact"
 )
 
 // secret is in everything that the handler writes, and in no payload.

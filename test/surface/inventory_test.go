@@ -24,12 +24,12 @@ const root = "../.."
 
 // openings are the files of the code that listen on anything, with what they open.
 var openings = map[string][]listener{
-	"sidecar/producer/run.go":               {producerStreams},
-	"sidecar/intake/server.go":              {producerIntake, intakeSocket},
-	"internal/process/health/server.go":     {producerHealth, producerMetrics, workerHealth, workerMetrics},
-	"sidecar/socket/listen.go":              {producerSocket, drainSocket, appSocket},
-	"sidecar/worker/run.go":                 {workerControl},
-	"internal/operator/flowstats/server.go": {operatorReports},
+	"sidecar/producer/run.go":           {producerStreams},
+	"sidecar/intake/server.go":          {producerIntake, intakeSocket},
+	"internal/process/health/server.go": {producerHealth, producerMetrics, workerHealth, workerMetrics},
+	"sidecar/socket/listen.go":          {producerSocket, drainSocket, appSocket},
+	"sidecar/worker/run.go":             {workerControl},
+	"controllers/flowstats/server.go":   {operatorReports},
 }
 
 // elsewhere are the openings that the table does not try, with the tests that do.
@@ -41,7 +41,7 @@ var elsewhere = map[string]string{
 	"internal/app/standalone/console.go":            "TestConsoleLeavesLoopbackOnRequest",   // for a container, with the same token
 	"internal/app/standalone/ports.go":              "TestPorts",                            // looks whether a port is free
 	"sidecar/handler/reports.go":                    "TestJobURLNeedsItsToken",              // on the pod's loopback, with a token for each delivery
-	"internal/worker/launcher/helperserver.go":      "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt
+	"sidecar/worker/launcher/helperserver.go":       "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt
 	"internal/app/console/server.go":                "TestRequestsNeedTokenHostAndOrigin",   // on the loopback, with a token for each launch
 	"producer.go":                                   "TestStrangersStayOutside",             // of the library
 }
@@ -51,7 +51,7 @@ var routes = map[string][]listener{
 	"sidecar/intake":                 {producerIntake, intakeSocket},
 	"internal/process/health":        {producerHealth, workerHealth},
 	"internal/process/servermetrics": {producerMetrics, workerMetrics},
-	"sidecar/drain":                  {drainSocket},
+	"sidecar/internal/drain":         {drainSocket},
 }
 
 // source visits every call.
@@ -73,7 +73,7 @@ func nodes(t *testing.T, visit func(file string, node ast.Node)) {
 		}
 		name, _ := filepath.Rel(root, path)
 		switch {
-		case entry.IsDir() && (slices.Contains([]string{"test", "hack", "bin", "docs", "examples", "config", "internal/testkit", "runtime/transport/transporttest", "sidecar/handler/apptest", "internal/runtime/tracing/tracingtest"}, filepath.ToSlash(name)) ||
+		case entry.IsDir() && (slices.Contains([]string{"test", "hack", "bin", "docs", "examples", "config", "internal/testkit", "runtime/transport/transporttest", "sidecar/handler/apptest", "runtime/tracing/tracingtest"}, filepath.ToSlash(name)) ||
 			strings.HasPrefix(entry.Name(), ".") && name != "." || entry.Name() == "testdata"):
 			return filepath.SkipDir
 		case entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || strings.HasSuffix(name, ".pb.go"):

@@ -12,7 +12,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/spreadsheet"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

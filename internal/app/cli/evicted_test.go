@@ -9,8 +9,8 @@ import (
 	"github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 func TestAListSaysThatResultsWereEvicted(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 func TestAFailingJobShowsHowLongItIsRetried(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

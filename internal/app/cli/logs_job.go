@@ -16,7 +16,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/shell"
 	"github.com/workpulling/workpulling/internal/base/textenc"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

@@ -20,9 +20,9 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/kube/restclient"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 func TestFollowingSurvivesRotation(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/worker/launcher"
+	"github.com/workpulling/workpulling/sidecar/worker/launcher"
 )
 
 // Main runs the command line in os.Args and exits the process if it fails. version is the release

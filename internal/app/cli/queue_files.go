@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/workpulling/workpulling/internal/producer/backup"
+	"github.com/workpulling/workpulling/runtime/backup"
 )
 
 // stdio is the file name of standard input and output.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/backup"
+	"github.com/workpulling/workpulling/runtime/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

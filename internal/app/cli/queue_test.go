@@ -19,8 +19,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/workpulling/workpulling/internal/producer/backup"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/producer/jobid"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobid"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // bulkFlags are those of a command that changes many jobs.

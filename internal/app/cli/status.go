@@ -19,7 +19,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/overview"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // rateWindow is the time over which --watch averages rates.

@@ -23,8 +23,8 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
 	"github.com/workpulling/workpulling/internal/base/textenc"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

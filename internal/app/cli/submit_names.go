@@ -10,7 +10,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/resultdir"
-	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/batches"
 )
 
 // distinguishResults gives files whose results would have one name the fewest folders that tell them apart.

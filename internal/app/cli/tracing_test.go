@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/tracing/tracingtest"
 )
 
 func TestRunExportsTheSpansOfAJob(t *testing.T) {

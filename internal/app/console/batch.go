@@ -11,7 +11,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/spreadsheet"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/textenc"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 // batchPage shows one batch and its jobs.

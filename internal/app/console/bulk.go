@@ -16,7 +16,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/selection"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/base/textenc"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/text/message"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 var english = message.NewPrinter(language.English)

@@ -15,7 +15,7 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 const (

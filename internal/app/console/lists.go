@@ -10,7 +10,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/overview"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 const (

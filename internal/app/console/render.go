@@ -16,8 +16,8 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 //go:embed templates

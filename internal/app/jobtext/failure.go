@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/producer/redact"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/redact"
 )
 
 // HiddenPrefixes precede every exception and rejection of an SDK, so they tell a reader nothing.

@@ -3,8 +3,8 @@ package jobtext
 import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Retrying reports whether a job waits after it has failed.

@@ -4,8 +4,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
 
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/children"
 )
 
 // addBundlePublisher keeps the CA bundle in namespaces that need it and have no flow or pool.

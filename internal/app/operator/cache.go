@@ -17,9 +17,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/disruption"
-	"github.com/workpulling/workpulling/internal/operator/panics"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/disruption"
+	"github.com/workpulling/workpulling/controllers/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/config"
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/disruption"
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // Flags are all flags of the operator's command. Parsing them changes the options and the settings of the log; what those hold before is

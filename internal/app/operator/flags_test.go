@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
+	"github.com/workpulling/workpulling/controllers/certs"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
-	"github.com/workpulling/workpulling/internal/operator/certs"
 )
 
 func TestFlags(t *testing.T) {

@@ -25,7 +25,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
-	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/controllers/certs"
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 

@@ -13,8 +13,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/disruption"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
-	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // observeNumbers prepares the numbers that autoscalers go by, and learns of everything that may change them.

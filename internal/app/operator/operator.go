@@ -26,19 +26,19 @@ import (
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/children"
+	"github.com/workpulling/workpulling/controllers/disruption"
 	"github.com/workpulling/workpulling/controllers/flow"
+	"github.com/workpulling/workpulling/controllers/flowstats"
+	"github.com/workpulling/workpulling/controllers/metrics"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/controllers/pool"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/controllers/source"
+	"github.com/workpulling/workpulling/controllers/workercontrol"
 	"github.com/workpulling/workpulling/internal/app/operator/accounts"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/children"
-	"github.com/workpulling/workpulling/internal/operator/disruption"
-	"github.com/workpulling/workpulling/internal/operator/flowstats"
-	"github.com/workpulling/workpulling/internal/operator/metrics"
-	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 )
 
 // The metrics endpoint asks who scrapes it, and whether they may. The rights in the operator's own namespace (the leader's Lease and the

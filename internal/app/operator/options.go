@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/certs"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
-	"github.com/workpulling/workpulling/internal/operator/certs"
 )
 
 // Options configure an operator.

@@ -9,7 +9,7 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/controllers/certs"
 )
 
 const (

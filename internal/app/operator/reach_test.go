@@ -27,7 +27,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/controllers/certs"
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 

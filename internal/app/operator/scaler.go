@@ -8,9 +8,9 @@ import (
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/workpulling/workpulling/controllers/certs"
+	"github.com/workpulling/workpulling/controllers/children"
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
-	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/internal/operator/children"
 )
 
 // The rights that a scaler needs are no markers, since most installations have none: config/scaler and the chart add them, by the names of

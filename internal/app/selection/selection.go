@@ -10,9 +10,9 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Flow is the part of a client.Flow that a count reads.

@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
-	"github.com/workpulling/workpulling/internal/worker/proctree"
+	"github.com/workpulling/workpulling/sidecar/worker/proctree"
 )
 
 // Waits between the end of an app and its next start. They double, with a jitter, and begin anew after an app that ran for steady.

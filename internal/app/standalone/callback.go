@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
-	"github.com/workpulling/workpulling/internal/producer/callback"
+	"github.com/workpulling/workpulling/sidecar/producer/callback"
 )
 
 // signingSecret returns the secret that signs a flow's callbacks, or nil if the flow names none.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
+	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 // Sources of a connection string. It is never an argument of its own, because everybody on the machine can read those.

@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/base/posix"
-	"github.com/workpulling/workpulling/internal/worker/proctree"
+	"github.com/workpulling/workpulling/sidecar/worker/proctree"
 )
 
 // Guard is the program that outlives a run by a moment, so that a killed run leaves no app behind.

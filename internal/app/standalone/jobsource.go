@@ -17,10 +17,10 @@ import (
 	"github.com/workpulling/workpulling/internal/base/atomicfile"
 	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	jobsource "github.com/workpulling/workpulling/internal/source"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
 	"github.com/workpulling/workpulling/sidecar/config"
 )

@@ -8,8 +8,8 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/worker/launcher"
-	"github.com/workpulling/workpulling/internal/worker/proctree"
+	"github.com/workpulling/workpulling/sidecar/worker/launcher"
+	"github.com/workpulling/workpulling/sidecar/worker/proctree"
 )
 
 // Launch is the app of a replica whose handler is the command argv. Each job has a process group

@@ -14,12 +14,12 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
-	"github.com/workpulling/workpulling/internal/producer/position"
-	"github.com/workpulling/workpulling/internal/producer/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/sidecar/producer"
+	"github.com/workpulling/workpulling/sidecar/producer/position"
+	"github.com/workpulling/workpulling/sidecar/producer/queuespec"
 )
 
 // Queue is the queue that Run uses for a flow, seen from outside its producer.

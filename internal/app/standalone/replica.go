@@ -16,11 +16,11 @@ import (
 
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/worker/appprobe"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
 	"github.com/workpulling/workpulling/sidecar/producer"
 	"github.com/workpulling/workpulling/sidecar/worker"
+	"github.com/workpulling/workpulling/sidecar/worker/appprobe"
 )
 
 // replica is one worker of a pool: the sidecar of a worker pod in this process, and its app as a child process.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // HeldStep says that the final step of a batch does not start without a person.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Startable returns how many of the jobs that no worker holds could start now or shortly. It leaves

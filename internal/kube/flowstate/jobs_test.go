@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 func TestAFailingJobSaysHowLongItIsRetried(t *testing.T) {

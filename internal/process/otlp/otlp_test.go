@@ -18,8 +18,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/tracing/tracingtest"
 )
 
 type variables = map[string]string

@@ -5616,7 +5616,7 @@ type JobCounts struct {
 	// retrying counts the jobs, in any phase, that have failed a try. Releases before 0.7.0 leave it out.
 	Retrying int64 `protobuf:"varint,10,opt,name=retrying,proto3" json:"retrying,omitempty"`
 	// waits counts the scheduled, blocked and runnable jobs by why they wait, in the order of the reasons
-	// in internal/runtime/waits. Releases before 0.7.0 leave it out, and later ones may add reasons.
+	// in runtime/waits. Releases before 0.7.0 leave it out, and later ones may add reasons.
 	Waits         []int64 `protobuf:"varint,11,rep,packed,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -14,13 +14,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 	bolt "go.etcd.io/bbolt"
 
-	adapter "github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	adapter "github.com/workpulling/workpulling/runtime/store"
 	"github.com/workpulling/workpulling/test/seeds"
 )
 

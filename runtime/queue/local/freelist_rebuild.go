@@ -12,7 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/workpulling/workpulling/internal/base/posix"
-	"github.com/workpulling/workpulling/internal/runtime/loadprogress"
+	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
 )
 
 // adviceInterval is how long bbolt may read single pages while it opens a file.

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // series describes attachments that are numbered in the order of their arrival.

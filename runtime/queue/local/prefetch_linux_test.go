@@ -13,8 +13,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
-	"github.com/workpulling/workpulling/internal/runtime/loadprogress"
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

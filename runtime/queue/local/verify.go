@@ -14,7 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/workpulling/workpulling/internal/base/posix"
-	"github.com/workpulling/workpulling/internal/runtime/loadprogress"
+	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/summaries"
+	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )

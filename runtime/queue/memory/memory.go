@@ -13,7 +13,7 @@ import (
 
 	"k8s.io/utils/third_party/forked/golang/btree"
 
-	"github.com/workpulling/workpulling/internal/runtime/summaries"
+	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"

@@ -6,9 +6,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	adapter "github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	adapter "github.com/workpulling/workpulling/runtime/store"
 )
 
 // keeperOnly hides ReadResults, so that the adapter reads one result at a time.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 var payloads = []scenario{

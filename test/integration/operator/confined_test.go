@@ -21,8 +21,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/children"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
-	"github.com/workpulling/workpulling/internal/operator/children"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 	"github.com/workpulling/workpulling/test/integration/environment"

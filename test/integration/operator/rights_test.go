@@ -116,7 +116,7 @@ var elsewhere = map[string]string{
 	"get persistentvolumeclaims":                          "one that a person restored has not our label",
 	"get workpulling.dev/workerpools":                     "the Role of a producer grants it",
 	"get storage.k8s.io/csidrivers":                       "asked for where a StorageClass may be that of a CSI driver; none here is",
-	"patch secrets workpulling-operator-ca":               "a rotation of the authority, or a damaged Secret; the tests of internal/operator/certs do both",
+	"patch secrets workpulling-operator-ca":               "a rotation of the authority, or a damaged Secret; the tests of controllers/certs do both",
 	"patch events.k8s.io/events":                          "an Event that is repeated",
 }
 

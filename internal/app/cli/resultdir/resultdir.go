@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/batches"
 )
 
 // Dir is a directory for results. It is not safe for concurrent use.

@@ -26,8 +26,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/children"
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/internal/operator/children"
 )
 
 // The operator can grant only what it holds. Its optional right to forward ports is in config/access.

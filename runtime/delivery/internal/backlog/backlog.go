@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Backlog holds jobs of type J. Methods that return a job return the zero value if there is none.

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Meta is what the backlog knows about every job, packed or not. This file holds both its sources

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 type testJob struct {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 func TestDelaysYieldOnlyWhileThereAreFewRetries(t *testing.T) {

@@ -1,6 +1,6 @@
 package backlog
 
-import "github.com/workpulling/workpulling/internal/runtime/waits"
+import "github.com/workpulling/workpulling/runtime/waits"
 
 // A job in back-off takes more memory than an untried one, even when it is packed. The methods in
 // this file bound that growth.

@@ -3,8 +3,8 @@ package schedule
 import (
 	"time"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // ID names a job while it is in an Index. 0 is no job.

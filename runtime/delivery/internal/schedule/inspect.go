@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/workpulling/workpulling/internal/runtime/waits"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // scanLimit bounds the jobs that a search for one job examines.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/runtime/summaries"
+	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

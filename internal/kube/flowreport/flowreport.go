@@ -1,0 +1,53 @@
+// Package flowreport holds the types in which a producer describes its flow. They depend on the
+// Kubernetes API, so they are kept out of jobs and jobjson, which every Go worker links.
+package flowreport
+
+import (
+	"context"
+
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// Reporter is the host of a producer, which adds what it knows to jobs.Report.
+type Reporter interface {
+	Report(ctx context.Context) (flowstate.Flow, *protocolv1.FlowStats, error)
+}
+
+// Status is the flow at one moment. It is made from memory, without a read of the queue.
+type Status struct {
+	State            string           `json:"state"`
+	Session          string           `json:"session"`
+	Counts           *jobjson.Counts  `json:"counts,omitempty"`
+	Totals           jobjson.Totals   `json:"totals"`
+	WaitSeconds      float64          `json:"waitSeconds"`
+	BacklogFull      bool             `json:"backlogFull"`
+	BlockedKeys      int              `json:"blockedKeys"`
+	KeepsResults     bool             `json:"keepsResults"`
+	PendingCallbacks int64            `json:"pendingCallbacks"`
+	Workers          []jobjson.Worker `json:"workers"`
+	Sources          []jobjson.Source `json:"sources,omitempty"`
+	LoweredLimits    []string         `json:"loweredLimits,omitempty"`
+	// Tasks is nil until a job with a type has run.
+	Tasks     *jobjson.Tasks     `json:"tasks,omitempty"`
+	Schedules []jobjson.Schedule `json:"schedules,omitempty"`
+	// PoolFailures has the latest failure of each pool that is paused or has a broken worker, as the caller
+	// may read it. A pool's own status lacks the handler's text.
+	PoolFailures map[string]string `json:"poolFailures,omitempty"`
+	// WaitsFor says what the jobs wait for. Releases before 0.7.0 omit it.
+	WaitsFor string `json:"waitsFor,omitempty"`
+	// SuspendDispatch is the setting in force. It is nil from producers that lack it.
+	SuspendDispatch *bool `json:"suspendDispatch,omitempty"`
+	// IntakeClosed is set while a suspension or a deletion makes the flow refuse new jobs.
+	IntakeClosed bool `json:"intakeClosed,omitempty"`
+	// Problems is nil only from the release f4f183ce, which has the fields below instead.
+	Problems []flowstate.Problem `json:"problems"`
+
+	Failure          string `json:"failure,omitempty"`
+	QueueProblem     string `json:"queueProblem,omitempty"`
+	QueueLacksMemory bool   `json:"queueLacksMemory,omitempty"`
+	QueueFull        bool   `json:"queueFull,omitempty"`
+	Stall            string `json:"stall,omitempty"`
+	CallbackFailure  string `json:"callbackFailure,omitempty"`
+}

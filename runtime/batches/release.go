@@ -1,0 +1,203 @@
+package batches
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
+)
+
+// releasesAtOnce lets the releases of many final steps share their writes.
+const releasesAtOnce = 32
+
+// HeldStep is a final step that waits for a person.
+type HeldStep struct {
+	Batch string
+	// Sequence is that of the step.
+	Sequence int64
+	// Hold is zero if the batch is gone.
+	Hold Hold
+}
+
+func bySequence(a, b HeldStep) int { return cmp.Compare(a.Sequence, b.Sequence) }
+
+// HeldSteps returns the final steps that wait for a person, the oldest first.
+func (t *Tracker) HeldSteps() []HeldStep {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.SortedFunc(maps.Values(t.heldSteps), bySequence)
+}
+
+// OldestHeldStep returns the first of HeldSteps and their number, without sorting them.
+func (t *Tracker) OldestHeldStep() (oldest HeldStep, count int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, held := range t.heldSteps {
+		if oldest.Batch == "" || held.Sequence < oldest.Sequence {
+			oldest = held
+		}
+	}
+	return oldest, len(t.heldSteps)
+}
+
+// HeldStepOf reports whether the job with an id is one of HeldSteps.
+func (t *Tracker) HeldStepOf(jobID string) (HeldStep, bool) {
+	id, isStep := strings.CutPrefix(jobID, waits.FinalStepPrefix)
+	if !isStep {
+		return HeldStep{}, false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	step, held := t.heldSteps[id]
+	return step, held
+}
+
+// checkStep has the final step of a batch checked in the background.
+func (t *Tracker) checkStep(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.checkStepLocked(id)
+}
+
+func (t *Tracker) checkStepLocked(id string) {
+	t.stepsToCheck[id] = true
+	signal(t.stepsDue)
+}
+
+// checkIfStep is checkStep if a job that has changed is a final step.
+func (t *Tracker) checkIfStep(jobID string) {
+	if id, isStep := strings.CutPrefix(jobID, waits.FinalStepPrefix); isStep {
+		t.checkStep(id)
+	}
+}
+
+func (t *Tracker) checkAllSteps() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id := range t.links {
+		t.checkStepLocked(id)
+	}
+}
+
+// releaseSteps does the checks that checkStep asks for, until ctx ends.
+func (t *Tracker) releaseSteps(ctx context.Context) {
+	retry := backoff.Exponential{Initial: refreshDelay, Max: maxRetry}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.stepsDue:
+		}
+		if err := t.checkSteps(ctx); err == nil {
+			retry.Reset()
+		} else if ctx.Err() == nil {
+			t.options.Log.Info("The final step of a batch could not be checked; trying again", "cause", err.Error())
+			select {
+			case <-ctx.Done():
+			case <-t.options.Clock.After(retry.Next()):
+			}
+		}
+	}
+}
+
+func (t *Tracker) checkSteps(ctx context.Context) error {
+	t.mu.Lock()
+	ids := t.stepsToCheck
+	t.stepsToCheck = map[string]bool{}
+	t.releasing.Store(true)
+	t.mu.Unlock()
+	defer t.releasing.Store(false)
+	flushErr := t.Flush(ctx) // so that the counts are current
+	if errors.Is(flushErr, errors.ErrUnsupported) {
+		return nil // the queue keeps no batches, so the job only has the id of a step
+	}
+	var checks errgroup.Group
+	checks.SetLimit(releasesAtOnce)
+	for id := range ids {
+		checks.Go(func() error {
+			held, err := t.releaseStep(ctx, id)
+			if err := cmp.Or(err, flushErr); err != nil {
+				t.checkStep(id)
+				return fmt.Errorf("batch %q: %w", id, err)
+			}
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			delete(t.heldSteps, id)
+			if held != nil {
+				t.heldSteps[id] = *held
+			}
+			return nil
+		})
+	}
+	return checks.Wait()
+}
+
+// releaseStep starts a batch's final step if every member has succeeded, or else says what holds the step.
+// It deletes the link once the step has ended.
+func (t *Tracker) releaseStep(ctx context.Context, id string) (*HeldStep, error) {
+	x := t.begin(ctx)
+	b := x.named(id)
+	var record Member
+	if b != nil {
+		record = b.Step
+	}
+	step := x.readStep(id, record)
+	switch {
+	case x.err != nil:
+		return nil, x.err
+	case !step.Waiting:
+		if canRun(step.State) || x.expectsStep(b) {
+			return nil, nil
+		}
+		return nil, t.unlink(ctx, id, b, step.State)
+	case b == nil:
+		return &HeldStep{Batch: id, Sequence: step.StoreSeq}, nil
+	case step.StoreSeq > record.Sequence: // its submitter may have died before Seal, which asks for another check
+		return nil, t.Seal(ctx, id, Submission{}, Job{MessageID: step.MessageID, StoreSeq: step.StoreSeq})
+	case b.holdsStep():
+		hold, err := t.findHold(ctx, b)
+		return &HeldStep{Batch: id, Sequence: step.StoreSeq, Hold: hold}, err
+	case b.State() == StateComplete && !x.awaitsJobs(b):
+		return nil, t.options.RunNow(ctx, step.JobRef, "")
+	}
+	return nil, nil
+}
+
+// expectsStep reports whether a batch, which can be nil, was linked for a step that may yet be stored.
+func (x *transaction) expectsStep(b *Batch) bool {
+	if b == nil || canRun(b.Step.State) {
+		return false
+	}
+	return b.Counts.Stored > 0 || x.now.Sub(b.UpdatedAt) < openLifetime
+}
+
+// unlink records how a final step has ended, unless its batch has changed since it was seen.
+func (t *Tracker) unlink(ctx context.Context, id string, seen *Batch, state string) error {
+	deleteLink := func(x *transaction) *Batch {
+		b := x.named(id)
+		if b != nil && (seen == nil || b.Step != seen.Step || !b.UpdatedAt.Equal(seen.UpdatedAt)) {
+			return nil
+		}
+		x.written[linkKey(id)] = nil
+		return b
+	}
+	_, err := t.update(ctx, 0, func(x *transaction) *Batch {
+		if b := deleteLink(x); b.sealed() {
+			b.Step.State = state
+		}
+		return nil
+	})
+	if errors.Is(err, queue.ErrFull) { // the batch's results may be what fills the queue
+		return t.removeWith(ctx, func(x *transaction) { deleteLink(x) })
+	}
+	return err
+}

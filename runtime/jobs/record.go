@@ -1,0 +1,195 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/base/history"
+	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// Record is what became of an id. It comes from the queue's row, or else from what outlives that: the
+// result, the summary and the batch's member.
+type Record struct {
+	endpoint.JobDetails
+	// Logs has the log of each attempt in History, or nil. Only LookUp sets Kept.
+	Logs []*jobjson.Log
+	Kept jobjson.Kept
+	// input is that of a success. It leaves only through Payload, which logs its reader.
+	input history.Part
+	// forgotten is set if the row is gone, so that the id is free again.
+	forgotten bool
+	result    *queue.StoredResult // nil if none is kept
+	// digest identifies the content of a job with a row, and member that of a forgotten one.
+	digest queue.Digest
+	member batches.Member
+}
+
+// A rowReader reads a job that has a row in the queue, or returns endpoint.ErrNotFound. Each part of a
+// Record can cost a read, so a caller picks the reader that has only what it needs.
+type rowReader func(ctx context.Context, id string) (Record, error)
+
+// A forgottenReader reads what is left of a job without a row. The sequence is 0 if nothing is.
+type forgottenReader func(ctx context.Context, producer *endpoint.Producer, id string) (Record, error)
+
+// record returns the record of the first job among ids, and checks no rights. It looks for forgotten
+// jobs last, so that they add nothing to the cost of finding a known one.
+func (s Service) record(ctx context.Context, row rowReader, forgotten forgottenReader, ids ...string) (Record, error) {
+	for _, id := range ids {
+		job, err := row(ctx, id)
+		if !errors.Is(err, endpoint.ErrNotFound) {
+			return job, err
+		}
+	}
+	producer, ok := s.Flow.(*endpoint.Producer)
+	if !ok {
+		return Record{}, endpoint.ErrNotFound // a user's own Flow decides which jobs exist
+	}
+	for _, id := range ids {
+		job, err := forgotten(ctx, producer, id)
+		if err != nil || job.StoreSeq != 0 {
+			return job, err
+		}
+	}
+	return Record{}, endpoint.ErrNotFound
+}
+
+// readState reads a job's sequence, state and digest.
+func (s Service) readState(ctx context.Context, id string) (Record, error) {
+	if err := protocol.CheckID("message id", id); err != nil {
+		return Record{}, err
+	}
+	state, err := s.Flow.Lookup(ctx, id)
+	job := Record{digest: state.Digest}
+	job.JobRef = queue.JobRef{MessageID: id, StoreSeq: state.StoreSeq}
+	job.Status = state.Status
+	job.Attempts = state.Attempts
+	job.Reason = cmp.Or(state.Reason, state.LastReason)
+	return job, err
+}
+
+// readDetails reads a job's sequence, state, submitter, options, history and type, but not its digest.
+func (s Service) readDetails(ctx context.Context, id string) (Record, error) {
+	if err := protocol.CheckID("message id", id); err != nil {
+		return Record{}, err
+	}
+	details, err := s.Flow.Inspect(ctx, id)
+	job := Record{JobDetails: details}
+	job.splitHistory()
+	return job, err
+}
+
+// readDetailsOrState settles for the state if the details are unavailable, for example because the
+// producer has just stopped. No right may depend on such a record, because it lacks the submitter.
+func (s Service) readDetailsOrState(ctx context.Context, id string) (Record, error) {
+	job, err := s.readDetails(ctx, id)
+	timedOut := errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil
+	if errors.Is(err, endpoint.ErrUnavailable) && !timedOut {
+		return s.readState(ctx, id)
+	}
+	return job, err
+}
+
+// readDetailsAndResult reads the details, and the result of a success.
+func (s Service) readDetailsAndResult(ctx context.Context, id string) (Record, error) {
+	job, err := s.readDetails(ctx, id)
+	if err != nil || job.Status != queue.StatusConfirmed {
+		return job, err
+	}
+	err = job.addResult(ctx, s.Producer)
+	return job, err
+}
+
+// readDigestAndDetails reads the queue twice, because no single method of a queue returns both. A
+// success gets no details, because nothing replaces it.
+func (s Service) readDigestAndDetails(ctx context.Context, id string) (Record, error) {
+	for {
+		state, err := s.readState(ctx, id)
+		if err != nil || state.Status == queue.StatusConfirmed {
+			return state, err
+		}
+		job, err := s.readDetails(ctx, id)
+		job.digest = state.digest
+		if err != nil || job.StoreSeq == state.StoreSeq {
+			return job, err
+		}
+		// Another job took the id between the two reads, so the digest is not its own.
+	}
+}
+
+// readForgottenResult finds a forgotten job by its result. It fails if the queue does not support results.
+func readForgottenResult(ctx context.Context, producer *endpoint.Producer, id string) (Record, error) {
+	job := Record{forgotten: true}
+	job.MessageID = id
+	err := job.addResult(ctx, producer)
+	return job, err
+}
+
+// readForgotten is readForgottenResult for callers that can do without results.
+func readForgotten(ctx context.Context, producer *endpoint.Producer, id string) (Record, error) {
+	job, err := readForgottenResult(ctx, producer, id)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return job, nil
+	}
+	return job, err
+}
+
+// readForgottenMember finds a forgotten job by its result, or else as the member of a batch. Only the
+// member identifies the job's content.
+func readForgottenMember(ctx context.Context, producer *endpoint.Producer, id string) (Record, error) {
+	member, err := producer.Batches().Member(ctx, id)
+	if err != nil {
+		return Record{forgotten: true, member: member}, batchError(err)
+	}
+	job, err := readForgotten(ctx, producer, id)
+	if job.result == nil {
+		job.StoreSeq = member.Sequence
+		job.Status = member.State
+	}
+	if job.StoreSeq == member.Sequence { // otherwise the result is that of another job
+		job.member = member
+	}
+	return job, err
+}
+
+// readForgottenSummary adds the type, the worker and the times to what readForgotten finds.
+func readForgottenSummary(ctx context.Context, producer *endpoint.Producer, id string) (Record, error) {
+	job, err := readForgotten(ctx, producer, id)
+	if job.result == nil {
+		return job, err
+	}
+	found, _ := producer.DescribeForgotten(ctx, []queue.JobRef{job.JobRef}) // an error leaves the summary empty
+	summary := found[0]
+	summary.JobRef = job.JobRef
+	summary.StoredAt = time.Time{} // scripts tell by its absence that the id is free again; lists have it
+	job.JobDetails = endpoint.JobDetails{
+		JobDetails:  queue.JobDetails{JobInfo: summary.JobInfo, Submitter: job.Submitter},
+		JobProgress: endpoint.JobProgress{Worker: summary.Worker},
+		Type:        summary.Type,
+		StartedAt:   summary.StartedAt,
+		EndedAt:     summary.EndedAt,
+	}
+	return job, nil
+}
+
+// addResult adds the result if one is kept. That proves the job's success, and keeps its submitter.
+func (job *Record) addResult(ctx context.Context, producer *endpoint.Producer) error {
+	result, err := producer.Result(ctx, job.MessageID)
+	if errors.Is(err, endpoint.ErrNotFound) || errors.Is(err, endpoint.ErrResultsOff) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	job.JobRef = result.JobRef
+	job.Status = queue.StatusConfirmed
+	job.Submitter = result.Submitter
+	job.result = &result
+	return nil
+}

@@ -1,0 +1,261 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/waits"
+)
+
+// ErrNotJoined is the error of a job that is stored, and that the tracker adds to its batch later.
+var ErrNotJoined = errors.New("the job has not joined its batch yet")
+
+// Request is what a caller asks for all jobs of one submission.
+type Request struct {
+	// Submission says whether the jobs replace others, and which batch they join. Both need
+	// Service.Producer. Submit sets its Owner and Jobs.
+	batches.Submission
+	// Target is the producer, or the Flow of an intake.
+	Target interface {
+		SubmitBatch(ctx context.Context, entries []endpoint.Submission) []endpoint.Answer
+		Lookup(ctx context.Context, messageID string) (queue.JobState, error)
+	}
+	// MustAcknowledge keeps the refusal of a repeat whose job is not acknowledged yet.
+	MustAcknowledge bool
+	// OnlySequence, unless 0, makes Replace refuse a job unless the one with its id has this sequence.
+	OnlySequence int64
+	// Unique merges a single job into an equal one that waits. It needs Service.Producer, and excludes Submission.
+	Unique bool
+	// FinalStep makes a single job wait for the batch of Submission instead of joining it.
+	FinalStep bool
+}
+
+// Entry is one job of a submission, and what became of it.
+type Entry struct {
+	Job protocol.Job
+	// File is the name of the file that the job was made of, for its batch.
+	File string
+	// Err says why the job is refused. An entry that comes with one is not stored.
+	Err error
+	// Stored and State describe the job that has the id. They are zero if there is none.
+	Stored protocol.Stored
+	State  string
+	// Receipt is nil without one, and once it is acknowledged.
+	Receipt *endpoint.Receipt
+	Plan    ReplacementPlan
+
+	digest queue.Digest
+}
+
+// Acknowledge releases the receipt, so that the queue may eventually forget the id.
+func (e *Entry) Acknowledge() {
+	if e.Receipt != nil {
+		e.Receipt.Acknowledge()
+		e.Receipt = nil
+	}
+}
+
+// Known reports whether there is a job with the id.
+func (e *Entry) Known() bool { return e.Stored.StoreSeq != 0 }
+
+// Unfinished reports whether the job is stored and not settled.
+func (e *Entry) Unfinished() bool { return e.Err == nil && e.State == queue.StatusStored }
+
+func (e *Entry) member() batches.Job {
+	return batches.Job{
+		MessageID: e.Job.MessageID, Digest: batches.ShortDigest(e.digest), File: e.File,
+		StoreSeq: e.Stored.StoreSeq, New: e.Stored.Verdict == protocol.StoredNew,
+	}
+}
+
+// Submit stores jobs, and returns when they are durable and in their batches. It answers in the
+// entries, which the caller must acknowledge.
+func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
+	r.Owner = s.Caller.Owner()
+	all := make([]*Entry, len(entries))
+	for n := range entries {
+		all[n] = &entries[n]
+		all[n].digest = endpoint.Digest(entries[n].Job)
+	}
+	if r.Unique {
+		s.submitUnique(ctx, r, all[0])
+		return
+	}
+	if r.FinalStep {
+		s.submitFinalStep(ctx, r, all[0])
+		return
+	}
+	if r.Replace && len(all) == 1 && waits.IsFinalStep(all[0].Job.MessageID) {
+		s.replaceFinalStep(ctx, r, all[0])
+		return
+	}
+	if r.Name == "" && !r.Replace {
+		r.store(ctx, all)
+		return
+	}
+	if r.Replace {
+		s.plan(ctx, r.OnlySequence, all)
+	}
+	intent, err := s.announce(ctx, r.Submission, all)
+	if err != nil {
+		s.refuseUnannounced(ctx, r, all, err)
+		return
+	}
+	for _, e := range all {
+		if record, ok := intent.Known[e.Job.MessageID]; ok {
+			e.answerFrom(record)
+		}
+	}
+	r.store(ctx, all)
+	if r.Replace {
+		s.replan(ctx, r, all)
+	}
+	join(ctx, intent, all)
+}
+
+// store carries out the plans of the entries, and checks whether refused jobs are already stored.
+func (r *Request) store(ctx context.Context, entries []*Entry) {
+	submissions := make([]endpoint.Submission, 0, len(entries))
+	for _, e := range entries {
+		if e.Err == nil && e.Plan.Answer == nil {
+			submissions = append(submissions, endpoint.Submission{Job: e.Job, Digest: e.digest, Submitter: r.Owner, Replaces: e.Plan.Replaces})
+		}
+	}
+	var answers []endpoint.Answer
+	if len(submissions) > 0 {
+		answers = r.Target.SubmitBatch(ctx, submissions)
+	}
+	for _, e := range entries {
+		if e.Err == nil && e.Plan.Answer != nil {
+			r.applyVerdict(ctx, e, *e.Plan.Answer)
+		} else if e.Err == nil {
+			e.Receipt = answers[0].Receipt
+			e.Err = answers[0].Err
+			answers = answers[1:]
+		}
+		if e.Receipt != nil {
+			r.applyVerdict(ctx, e, e.Receipt.Stored)
+		} else if e.mayBeRepeat() {
+			r.resolveRepeat(ctx, e)
+		}
+	}
+}
+
+// applyVerdict sets the entry's state from what the queue made of the job.
+func (r *Request) applyVerdict(ctx context.Context, e *Entry, stored protocol.Stored) {
+	e.Stored = stored
+	switch stored.Verdict {
+	case protocol.AlreadyConfirmed:
+		e.State = queue.StatusConfirmed
+	case protocol.AlreadyDeadLettered: // also the verdict on a dropped or cancelled job
+		e.State = queue.StatusDeadLettered
+		if state, err := r.Target.Lookup(ctx, e.Job.MessageID); err == nil {
+			e.State = state.Status
+		}
+	case protocol.BodyMismatch:
+		mismatch := &Error{Problem: Mismatch}
+		if r.Replace {
+			mismatch.Text, e.State = e.Plan.notReplaced()
+		}
+		e.Err = mismatch
+	default:
+		e.State = queue.StatusStored
+	}
+}
+
+// mayBeRepeat reports whether the flow refused a job that replaces none without checking for its id:
+// on admission, or as part of a write that did not fit into the queue.
+func (e *Entry) mayBeRepeat() bool {
+	_, busy := errors.AsType[*endpoint.NoCreditError](e.Err)
+	_, full := errors.AsType[*endpoint.QueueFullError](e.Err)
+	unchecked := busy || full || errors.Is(e.Err, endpoint.ErrSuspended)
+	return unchecked && e.Plan.Replaces == nil
+}
+
+// resolveRepeat replaces a refusal if the job is already stored, because a repeat needs no credit.
+// It issues no receipt, so it does not change when the id may be forgotten.
+func (r *Request) resolveRepeat(ctx context.Context, e *Entry) {
+	state, err := r.Target.Lookup(ctx, e.Job.MessageID)
+	if errors.Is(err, endpoint.ErrNotFound) {
+		return
+	}
+	stored := protocol.Stored{MessageID: e.Job.MessageID, StoreSeq: state.StoreSeq, Verdict: protocol.AlreadyStored}
+	switch {
+	case err != nil:
+		e.Err = err
+	case !endpoint.Repeats(e.Job, state.Digest):
+		stored.Verdict = protocol.BodyMismatch
+		r.applyVerdict(ctx, e, stored)
+	case state.Accepted || !r.MustAcknowledge:
+		e.Err = nil
+		e.Stored = stored
+		e.State = state.Status
+	}
+}
+
+// replan plans and stores those jobs again whose plans were outdated, until none is.
+func (s Service) replan(ctx context.Context, r Request, entries []*Entry) {
+	pause := backoff.Exponential{Initial: 2 * time.Millisecond, Max: 256 * time.Millisecond}
+	for {
+		var again []*Entry
+		for _, e := range entries {
+			if e.Plan.outdated(e.Stored, e.Err) {
+				e.Acknowledge()
+				*e = Entry{Job: e.Job, File: e.File, digest: e.digest}
+				again = append(again, e)
+			}
+		}
+		if len(again) == 0 {
+			return
+		}
+		if !pause.Wait(ctx) {
+			for _, e := range again {
+				e.Err = context.Cause(ctx)
+			}
+			return
+		}
+		s.plan(ctx, r.OnlySequence, again)
+		r.store(ctx, again)
+	}
+}
+
+// refuseUnannounced stores nothing. A repeat needs no room, so a full queue still recognises one that
+// is in a batch.
+func (s Service) refuseUnannounced(ctx context.Context, r Request, entries []*Entry, cause error) {
+	for _, e := range entries {
+		if e.Err != nil {
+			continue
+		}
+		e.Err = cause
+		if e.mayBeRepeat() && s.Producer.Batches().Contains(ctx, e.Job.MessageID) {
+			r.resolveRepeat(ctx, e)
+		}
+	}
+}
+
+// join ends an intent with the jobs that are stored.
+func join(ctx context.Context, intent *batches.Intent, entries []*Entry) {
+	var members []batches.Job
+	undecided := false
+	for _, e := range entries {
+		if e.Err == nil {
+			members = append(members, e.member())
+		} else if errors.Is(e.Err, endpoint.ErrUnavailable) || ctx.Err() != nil {
+			undecided = true
+		}
+	}
+	if err := intent.Finish(ctx, members, undecided); err != nil {
+		err = fmt.Errorf("%w: %w", ErrNotJoined, err)
+		for _, e := range entries {
+			e.Err = cmp.Or(e.Err, err)
+		}
+	}
+}
