@@ -72,15 +72,6 @@ func (a *Adapter) ServerStart() time.Time {
 	return time.Time{}
 }
 
-// MissingFeatures returns why a database lacks the columns of the newer features. It returns nil
-// for any other back-end.
-func (a *Adapter) MissingFeatures() error {
-	if q, err := as[interface{ MissingFeatures() error }](a); err == nil {
-		return q.MissingFeatures()
-	}
-	return nil
-}
-
 // SnapshotWatcher is a database that can name the session which holds its oldest snapshot.
 type SnapshotWatcher interface {
 	OldSnapshot(context.Context) (holder string, age time.Duration, err error)

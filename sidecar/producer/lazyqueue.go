@@ -268,9 +268,6 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 	state, epoch, err := q.loadCounting(ctx, back, owner, visit)
 	if err == nil {
 		q.loadedOwner = owner
-		if why := store.From(back).MissingFeatures(); why != nil {
-			q.identity.log.Error(why, "The queue runs without scheduling, cancelling and results")
-		}
 	}
 	return state, epoch, err
 }

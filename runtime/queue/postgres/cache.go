@@ -25,7 +25,6 @@ const (
 // read them. Every writer increases flows.turn, and statements.updateFlow aborts a transaction whose
 // cached turn is stale. Only the holder of the committer uses the cache.
 type rowCache struct {
-	sql               *statements // with which the entries were read
 	flow              flowRow
 	acceptedOrSettled ranges                   // includes those that do not fit in flows.accepted
 	entries           map[string]*trackedEntry // some of the jobs, and of the tombstones that wait for their accept
@@ -63,8 +62,8 @@ func (c *rowCache) put(h *trackedEntry) {
 // updateCache records the state after a committed transaction.
 func (q *Queue) updateCache(t *transaction) {
 	c := q.cache
-	if !c.matches(t.before) || c.sql != t.sql {
-		c = &rowCache{sql: t.sql, entries: map[string]*trackedEntry{}}
+	if !c.matches(t.before) {
+		c = &rowCache{entries: map[string]*trackedEntry{}}
 		q.cache = c
 	}
 	q.recordCommit(t.flow)
@@ -83,14 +82,14 @@ var errCacheMiss = errors.New("postgres queue: the cached rows are incomplete or
 // locks and reads the rows.
 func (q *Queue) commitFromCache(ctx context.Context, conn *pgxpool.Conn, group []*operation) (errs []error, err error) {
 	c := q.cache
-	if c == nil || c.sql != q.statements() || slices.ContainsFunc(group, func(op *operation) bool { return !op.Body.cacheable || q.forcedLookups > 0 && len(op.Body.ids) > 0 }) {
+	if c == nil || slices.ContainsFunc(group, func(op *operation) bool { return !op.Body.cacheable || q.forcedLookups > 0 && len(op.Body.ids) > 0 }) {
 		return nil, errCacheMiss
 	}
 	now, ok := c.now(q.clock)
 	if !ok {
 		return nil, errCacheMiss
 	}
-	t := &transaction{q: q, sql: q.statements(), conn: conn, now: now, flow: c.flow, before: c.flow, view: cachedView(c.entries, sizeOfGroup(group))}
+	t := &transaction{q: q, sql: q.sql, conn: conn, now: now, flow: c.flow, before: c.flow, view: cachedView(c.entries, sizeOfGroup(group))}
 	failed := false
 	errs = groupcommit.Each(group, func(op *operation) error {
 		err := q.checkEpoch(op.Epoch, t.flow)

@@ -38,12 +38,9 @@ func (w *writer) callbacks(added []queue.Callback, delivered []int64) {
 
 // ListCallbacks implements queue.CallbackKeeper.
 func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
-	if err := q.requireFeatures(ctx); err != nil {
-		return nil, 0, err
-	}
 	var pending int64
 	found, err := collect(ctx, q, func(row pgx.CollectableRow) (queue.Callback, error) { return scanCallback(row, &pending) },
-		q.statements().callbacks, q.flow, after, max(limit, 0))
+		q.sql.callbacks, q.flow, after, max(limit, 0))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -66,9 +63,6 @@ func noCallback(c queue.Callback) bool { return c.Number == 0 }
 
 // RemoveCallbacks implements queue.CallbackKeeper.
 func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
-	if err := q.requireFeatures(ctx); err != nil {
-		return err
-	}
 	numbers = slices.Clone(numbers)
 	do := func(t *transaction, _ time.Time) error {
 		t.delivered = append(t.delivered, numbers...)

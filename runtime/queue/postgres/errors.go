@@ -22,6 +22,10 @@ func (q *Queue) classifyError(ctx context.Context, err error) error {
 	case queue.Terminal(err):
 		return err
 	}
+	lacksPart := sqlState(err) == undefinedTable || sqlState(err) == undefinedColumn
+	if outdated := q.outdated.Load(); outdated != nil && lacksPart {
+		return *outdated
+	}
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && isConflictCode(pgErr.Code) {
 		err = fmt.Errorf("%w: %w", queue.ErrConflict, err)
 	}
@@ -35,7 +39,7 @@ func (q *Queue) classifyError(ctx context.Context, err error) error {
 // (connection, resources, operator intervention, privileges, serialization) are retriable.
 func isConflictCode(code string) bool {
 	switch code {
-	case "42P01", "42703", "42804", "42883", "3F000": // a table, column, type, function or schema is missing or changed
+	case undefinedTable, undefinedColumn, "42804", "42883", "3F000": // a table, column, type, function or schema is missing or changed
 		return true
 	case dataCorrupted, "XX002": // data or an index is damaged
 		return true
@@ -51,6 +55,8 @@ const (
 	lockTimeout           = "55P03"
 	deadlock              = "40P01"
 	insufficientPrivilege = "42501"
+	undefinedTable        = "42P01"
+	undefinedColumn       = "42703"
 	diskFull              = "53100"
 	readOnly              = "25006" // by a setting, such as providers choose when the disk is full
 )

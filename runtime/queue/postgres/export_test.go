@@ -19,7 +19,7 @@ func Place(ctx context.Context, q *Queue, err error) error { return q.classifyEr
 // JobPath are the statements that every job passes through, by name, with arguments of the right types.
 func JobPath(q *Queue) map[string]Statement {
 	seqs, set, ids := []int64{1, 2, 3}, ranges{{1, 3}}, [][]byte{[]byte("a"), []byte("b")}
-	sql := q.statements()
+	sql := q.sql
 	return map[string]Statement{
 		"lock":             {sql.lock, []any{q.flow, q.uid}},
 		"owner":            {sql.owner, []any{q.flow, q.uid}},
@@ -64,7 +64,7 @@ func JobPath(q *Queue) map[string]Statement {
 // NextTurn is the update of the flow's row, with arguments under which it succeeds.
 func NextTurn(q *Queue) Statement {
 	f := q.cache.flow
-	return Statement{q.statements().updateFlow, []any{
+	return Statement{q.sql.updateFlow, []any{
 		q.flow, f.cursor, f.stored, f.dead, f.audited, f.accepted, f.turn, int64(f.epoch), []byte(f.writer), Format, f.turn + 1,
 	}}
 }

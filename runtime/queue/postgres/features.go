@@ -1,13 +1,5 @@
 package postgres
 
-import (
-	"cmp"
-	"context"
-	"errors"
-
-	"github.com/workpulling/workpulling/runtime/protocol"
-)
-
 // addFeatures holds the additions to format 2 for schedules, history, checkpoints and outcomes. The
 // first release names its columns in every statement, so it runs beside them. What belongs to a job
 // or an id is a column of its row, so that this release also deletes it.
@@ -49,35 +41,4 @@ ALTER TABLE $S.ids ADD COLUMN details bytea, ADD COLUMN history bytea[];
 ALTER TABLE $S.jobs ADD COLUMN details bytea, ADD COLUMN checkpoint bytea, ALTER COLUMN checkpoint SET STORAGE EXTERNAL;
 `
 
-func newFeatures() *addition {
-	return &addition{sql: addFeatures, tables: []string{"results", "callbacks"}, what: "the columns for scheduling, cancelling and results"}
-}
-
-// statements returns the statements for the schema as it was last seen.
-func (q *Queue) statements() *statements {
-	if q.features.present.Load() {
-		return &q.featureSQL
-	}
-	return &q.sql
-}
-
-// MissingFeatures returns why Load announces no capabilities, or nil if it announces all. The error
-// wraps errors.ErrUnsupported. Each Load tries again.
-func (q *Queue) MissingFeatures() error { return q.missing(q.features) }
-
-func (q *Queue) requireFeatures(ctx context.Context) error { return q.require(ctx, q.features) }
-
-func (s *statements) capabilities() protocol.Capabilities {
-	if s.features {
-		return protocol.AllCapabilities
-	}
-	return 0
-}
-
-// checkFeatures refuses to read or write a flow with statements that would ignore a part of it.
-func (t *transaction) checkFeatures() error {
-	if t.flow.format < FormatJobFeatures || t.sql.features {
-		return nil
-	}
-	return cmp.Or(t.q.MissingFeatures(), errors.New("postgres queue: the tables changed during the transaction"))
-}
+var featuresAddition = addition{sql: addFeatures, tables: []string{"results", "callbacks"}, what: "the columns for scheduling, cancelling and results"}

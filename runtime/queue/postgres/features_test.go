@@ -59,36 +59,34 @@ func TestFeaturesTakeOneRoundTrip(t *testing.T) {
 	}
 }
 
-// runsWithoutFeatures opens a flow whose schema cannot be extended, and stores a job.
-func runsWithoutFeatures(t *testing.T, options postgres.Options, remedy string) (*postgres.Queue, queue.Epoch) {
+// waitsForAdditions opens a flow whose schema cannot be extended.
+func waitsForAdditions(t *testing.T, options postgres.Options, remedy string) *postgres.Queue {
 	t.Helper()
 	q := opened(t, options)
-	_, state, epoch := load(t, q)
-	if err := q.MissingFeatures(); state.Capabilities != 0 || !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), remedy) {
-		t.Fatalf("capabilities %q, because of %v", state.Capabilities, err)
+	_, _, loadErr := q.Load(t.Context(), "owner", func(queue.Row) error { return nil })
+	_, readErr := q.ReadMetadata(t.Context(), []string{"a"})
+	for _, err := range []error{loadErr, readErr} {
+		if err == nil || queue.Terminal(err) || !strings.Contains(err.Error(), remedy) {
+			t.Fatalf("error %v, want a retriable one with %q", err, remedy)
+		}
 	}
-	store(t, q, epoch, 0, "a")
-	if _, err := q.Apply(t.Context(), epoch, queue.Batch{Confirms: []queue.JobRef{refTo(1, "a")}, Callbacks: true}); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("a callback: error %v", err)
+	if owner, err := q.Owner(t.Context()); err != nil || owner.Epoch != 0 {
+		t.Fatalf("owner %v, error %v", owner, err)
 	}
-	refusesMetadata(t, q, epoch, remedy)
-	return q, epoch
+	return q
 }
 
-func usesFeatures(t *testing.T, q *postgres.Queue, cursor int64) {
+func usesFeatures(t *testing.T, q *postgres.Queue) {
 	t.Helper()
-	_, state, epoch := load(t, q)
-	if state.Capabilities != protocol.AllCapabilities || q.MissingFeatures() != nil {
-		t.Fatalf("capabilities %q, because of %v", state.Capabilities, q.MissingFeatures())
-	}
-	store(t, q, epoch, cursor, "x", "y")
-	apply(t, q, epoch, everyFeature(refTo(cursor+1, "x"), refTo(cursor+2, "y"), []byte("42")))
+	_, _, epoch := load(t, q)
+	store(t, q, epoch, 0, "x", "y")
+	apply(t, q, epoch, everyFeature(refTo(1, "x"), refTo(2, "y"), []byte("42")))
 	must(t, q.RemoveCallbacks(t.Context(), epoch, []int64{1}))
 	writeMetadata(t, q, epoch, "key")
 }
 
-// A role that has only grants runs as on the first release, also while a member of the owner adds
-// the features. Afterwards it and the owner can use the new tables.
+// A role that has only grants waits until a member of the owner has added the features. Afterwards it
+// and the owner can use the new tables.
 func TestFeaturesKeepTheOwnerAndTheGrants(t *testing.T) {
 	server := sharedServer(t)
 	database := server.Database(t)
@@ -101,15 +99,13 @@ func TestFeaturesKeepTheOwnerAndTheGrants(t *testing.T) {
 	as := func(role string) postgres.Options {
 		return postgres.Options{FlowUID: role, ConnString: strings.Replace(owner.ConnString, postgrestest.User, database+"_"+role, 1)}
 	}
-	guest, epoch := runsWithoutFeatures(t, as("guest"), "a role that owns them")
-	usesFeatures(t, opened(t, as("member")), 0)
-	store(t, guest, epoch, 1, "b")
-	apply(t, guest, epoch, queue.Batch{Confirms: []queue.JobRef{refTo(1, "a")}})
-	usesFeatures(t, guest, 2)
-	usesFeatures(t, opened(t, owner), 0)
+	guest := waitsForAdditions(t, as("guest"), "a role that owns them")
+	usesFeatures(t, opened(t, as("member")))
+	usesFeatures(t, guest)
+	usesFeatures(t, opened(t, owner))
 }
 
-func TestFlowRunsWhileADumpPreventsTheFeatures(t *testing.T) {
+func TestLoadWaitsWhileADumpPreventsTheFeatures(t *testing.T) {
 	t.Parallel() // it waits for locks
 	server := sharedServer(t)
 	options := optionsAt(server.Address(), server.Database(t))
@@ -119,17 +115,46 @@ func TestFlowRunsWhileADumpPreventsTheFeatures(t *testing.T) {
 	defer dump.Close(t.Context())
 	_, err = dump.Exec(t.Context(), "BEGIN; LOCK TABLE workpulling.jobs IN ACCESS SHARE MODE")
 	must(t, err)
-	q, _ := runsWithoutFeatures(t, options, "no dump")
+	q := waitsForAdditions(t, options, "no dump")
 	_, err = dump.Exec(t.Context(), "COMMIT")
 	must(t, err)
-	usesFeatures(t, q, 1)
+	usesFeatures(t, q)
+}
+
+func TestExportAndRemoveReadASchemaWithoutAdditions(t *testing.T) {
+	server := sharedServer(t)
+	database := server.Database(t)
+	options := optionsAt(server.Address(), database)
+	q := opened(t, options)
+	_, _, epoch := load(t, q)
+	store(t, q, epoch, 0, "a", "b")
+	apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{refTo(2, "b")}})
+	must(t, q.Close())
+	must(t, server.Exec(t.Context(), database, `DROP TABLE workpulling.results, workpulling.callbacks, workpulling.metadata;
+		ALTER TABLE workpulling.flows DROP results, DROP result_bytes, DROP callbacks, DROP last_callback;
+		ALTER TABLE workpulling.ids DROP details, DROP history; ALTER TABLE workpulling.jobs DROP details, DROP checkpoint;
+		UPDATE workpulling.flows SET secret = substring(secret FOR 32)`))
+	var got []any
+	must(t, postgres.Export(t.Context(), options, func(s queue.Snapshot) error {
+		for r, err := range s.Records {
+			got = append(got, r.MessageID, r.Status, len(r.Payload) > 0, err)
+		}
+		return nil
+	}))
+	if diff := cmp.Diff([]any{"a", queue.StatusStored, true, nil, "b", queue.StatusConfirmed, false, nil}, got); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+	if found, err := postgres.Remove(t.Context(), options); !found || err != nil {
+		t.Errorf("removed: %t, error %v", found, err)
+	}
+	must(t, server.Exec(t.Context(), database, `SELECT 1 / (to_regclass('workpulling.results') IS NULL)::integer`)) // nothing was added
 }
 
 // Damage to what a handler wrote hides no job and stops no export.
 func TestDamagedOutputs(t *testing.T) {
 	server := sharedServer(t)
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
-	usesFeatures(t, q, 0)
+	usesFeatures(t, q)
 	must(t, postgres.Exec(t.Context(), q, `UPDATE workpulling.jobs SET checkpoint = set_byte(checkpoint, 0, 0);
 		UPDATE workpulling.ids SET history[1] = set_byte(history[1], 13, 1) WHERE seq = 1; UPDATE workpulling.results SET body = '43'`))
 	var got []any
@@ -155,7 +180,7 @@ func TestJobFinishesOnAFullDiskWithoutItsResult(t *testing.T) {
 	t.Parallel()
 	server, volume, database := smallDatabase(t)
 	q := opened(t, optionsAt(server.Address(), database))
-	usesFeatures(t, q, 0)
+	usesFeatures(t, q)
 	_, _, epoch := load(t, q)
 	store(t, q, epoch, 2, "a")
 	defer queuetest.Fill(t, volume)()

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,8 +37,7 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 		return q.classifyError(ctx, err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
-	t := &transaction{q: q, sql: q.statements(), conn: conn, flow: flowRow{format: Format}}
-	t.staged.keepsMetadata = q.metadata.present.Load()
+	t := &transaction{q: q, sql: q.sql, conn: conn, flow: flowRow{format: Format}}
 	totals, err := t.stageImport(ctx, s)
 	if err == nil && beforeCommit != nil {
 		err = beforeCommit()
@@ -93,7 +91,7 @@ func (t *transaction) stageImport(ctx context.Context, s queue.Snapshot) (ledger
 	if totals.Placed {
 		t.flow.format = FormatKeyPlaces
 	}
-	return totals, cmp.Or(err, t.checkFeatures())
+	return totals, err
 }
 
 func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) error {
@@ -115,26 +113,18 @@ func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) er
 		}
 		ids = append(ids, values(id, sealHistory(r.StoreSeq, r.History)))
 	}
-	if err := t.copyRows(ctx, "ids", entryColumns+"{{history details|}}", ids); err != nil {
+	if err := t.copyRows(ctx, "ids", entryColumns+"history details", ids); err != nil {
 		return err
 	}
-	return t.copyRows(ctx, "jobs", entryColumns+"payload_bytes reason headers payload body_sum {{checkpoint details|}}", jobs)
+	return t.copyRows(ctx, "jobs", entryColumns+"payload_bytes reason headers payload body_sum checkpoint details", jobs)
 }
 
-// copyRows leaves out the last values of each row if the schema lacks their columns.
 func (t *transaction) copyRows(ctx context.Context, table, columns string, rows [][]any) error {
-	names := strings.Fields(selectVariant(columns, t.sql.features))
-	source := pgx.CopyFromSlice(len(rows), func(i int) ([]any, error) { return rows[i][:len(names)], nil })
-	_, err := t.conn.CopyFrom(ctx, pgx.Identifier{t.sql.schema, table}, names, source)
+	_, err := t.conn.CopyFrom(ctx, pgx.Identifier{t.sql.schema, table}, strings.Fields(columns), pgx.CopyFromRows(rows))
 	return err
 }
 
-// copyMetadata leaves metadata out if the schema cannot hold it, as an earlier release would, so that
-// the jobs can still be restored.
 func (t *transaction) copyMetadata(ctx context.Context, batch []queue.Metadata) error {
-	if !t.staged.keepsMetadata {
-		return nil
-	}
 	sealed, _ := sealMetadata(batch)
 	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
 	w.metadata(sealed)
@@ -144,15 +134,10 @@ func (t *transaction) copyMetadata(ctx context.Context, batch []queue.Metadata) 
 // stagedOutcomes counts what an import has copied.
 type stagedOutcomes struct {
 	queue.ResultTotals
-	callbacks     int64
-	keepsMetadata bool // decided once, so that an import has all of it or none
+	callbacks int64
 }
 
 func (t *transaction) copyResults(ctx context.Context, results []queue.StoredResult) error {
-	t.flow.format = FormatJobFeatures
-	if err := t.checkFeatures(); err != nil {
-		return err
-	}
 	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
 	t.staged.Bytes += w.insertResults(results, resultKey{place: t.staged.Results})
 	t.staged.Results += int64(len(results))
@@ -160,10 +145,6 @@ func (t *transaction) copyResults(ctx context.Context, results []queue.StoredRes
 }
 
 func (t *transaction) copyCallbacks(ctx context.Context, callbacks []queue.Callback) error {
-	t.flow.format = FormatJobFeatures
-	if err := t.checkFeatures(); err != nil {
-		return err
-	}
 	rows := make([][]any, len(callbacks))
 	for i, c := range callbacks {
 		rows[i] = []any{t.q.flow, c.Number, sealCallback(c)}
@@ -193,9 +174,7 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 	if t.flow.format >= FormatJobFeatures {
 		w.expectRows(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
 	}
-	if t.q.metadata.present.Load() {
-		w.b.Queue(t.sql.inSchema(dropEarlierMetadata), w.flow)
-	}
+	w.b.Queue(t.sql.inSchema(dropEarlierMetadata), w.flow)
 	w.audit(s.Audit, audited)
 	w.commit(t)
 	return t.conn.SendBatch(ctx, w.b).Close()

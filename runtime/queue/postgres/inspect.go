@@ -32,15 +32,12 @@ func infoOf(e ledger.Entry) queue.JobInfo {
 
 // Inspect implements queue.Inspector.
 func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
-	if err := q.requireFeatures(ctx); err != nil {
-		return queue.JobDetails{}, false, err
-	}
 	found, err := collect(ctx, q, func(row pgx.CollectableRow) (d queue.JobDetails, _ error) {
 		var history [][]byte
 		e, err := scanAccepted(row, &history, &d.CheckpointBytes)
 		d.JobInfo, d.Submitter, d.History = infoOf(e), e.Details.Value().Submitter, unsealHistory(e.StoreSeq, history)
 		return d, err
-	}, q.statements().inspect, q.flow, []byte(messageID))
+	}, q.sql.inspect, q.flow, []byte(messageID))
 	if err != nil || len(found) == 0 {
 		return queue.JobDetails{}, false, err
 	}
@@ -49,10 +46,7 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails
 
 // DescribeJobs implements queue.Inspector.
 func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
-	if err := q.requireFeatures(ctx); err != nil {
-		return nil, err
-	}
-	found, err := collect(ctx, q, scanOnlyAccepted, q.statements().describe, q.flow, seqs)
+	found, err := collect(ctx, q, scanOnlyAccepted, q.sql.describe, q.flow, seqs)
 	if err != nil {
 		return nil, err
 	}
@@ -71,15 +65,15 @@ func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo
 // examine, which says where to continue.
 func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queue.JobInfo, next int64, _ error) {
 	status := ledger.StatusOf(scan.Status)
-	if err := q.requireFeatures(ctx); err != nil || status == 0 && scan.Status != "" {
-		return nil, 0, err
+	if status == 0 && scan.Status != "" {
+		return nil, 0, nil
 	}
-	sql, key := q.statements().scanIDs, []byte{}
+	sql, key := q.sql.scanIDs, []byte{}
 	switch status {
 	case ledger.Stored:
-		sql = q.statements().scanJobs
+		sql = q.sql.scanJobs
 	case ledger.DeadLettered:
-		sql = q.statements().scanDead
+		sql = q.sql.scanDead
 	default:
 	}
 	if scan.Key != "" {

@@ -17,7 +17,8 @@ import (
 const loadIdleTimeout = `SET LOCAL idle_in_transaction_session_timeout = '60s'`
 
 // Load implements queue.WorkQueue. It holds the flow's row lock from before the first row until the
-// new epoch commits, so no process can write in between. Rows are verified as they stream.
+// new epoch commits, so no process can write in between. Rows are verified as they stream. It returns
+// a retriable error while the schema lacks an addition that this process cannot make.
 func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
 	if err := q.committer.Hold(ctx); err != nil {
 		return queue.State{}, 0, err
@@ -45,7 +46,7 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 		return queue.State{}, ownership{}, fmt.Errorf("connecting: %w", err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
-	t := &transaction{q: q, sql: q.statements(), conn: conn, view: newView()}
+	t := &transaction{q: q, sql: q.sql, conn: conn, view: newView()}
 	b := &pgx.Batch{}
 	b.Queue(q.sql.begin)
 	queueSettings(b)
@@ -68,9 +69,6 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 // visitAll passes each stored job to visit, and checks the numbers of jobs and dead letters against
 // the flow's row. It returns the keys of the dead letters.
 func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error) (deadKeys []queue.DeadKey, _ error) {
-	if err := t.checkFeatures(); err != nil {
-		return nil, err
-	}
 	rows, err := t.conn.Query(ctx, t.sql.allJobs, t.q.flow)
 	if err != nil {
 		return nil, fmt.Errorf("reading: %w", err)
@@ -125,7 +123,7 @@ func (t *transaction) takeOwnership(ctx context.Context, owner string, deadKeys 
 	}
 	m := ownership{epoch: t.flow.epoch + 1, writer: string(random[:]), owner: owner}
 	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: t.flow.format, Secret: queue.Secret(t.flow.secret)}
-	state.Capabilities, state.CanReplace, state.DeadKeys = t.sql.capabilities(), t.sql.features, deadKeys
+	state.Capabilities, state.CanReplace, state.DeadKeys = protocol.AllCapabilities, true, deadKeys
 	b := &pgx.Batch{}
 	b.Queue(t.sql.workers, t.q.flow).Query(func(rows pgx.Rows) (err error) {
 		state.Workers, err = pgx.CollectRows(rows, scanWorker)

@@ -27,10 +27,7 @@ CREATE TABLE $S.metadata (
 ALTER TABLE $S.metadata ALTER COLUMN value SET STORAGE EXTERNAL;
 `
 
-// newMetadata needs the features, because WriteMetadata also adds callbacks.
-func newMetadata(features *addition) *addition {
-	return &addition{sql: addMetadata, tables: []string{"metadata"}, what: "a table for batches", needs: features}
-}
+var metadataAddition = addition{sql: addMetadata, tables: []string{"metadata"}, what: "a table for batches"}
 
 // keySum takes the place of a sequence in a value's seal, so that the seal covers the key.
 func keySum(key string) int64 { return int64(codec.Checksum([]byte(key), nil)) }
@@ -52,9 +49,8 @@ func (t *transaction) addMetadata(sealed map[string][]byte) {
 	maps.Copy(t.metadata, sealed)
 }
 
-// addSummaries drops them if the schema lacks their table.
 func (t *transaction) addSummaries(summaries []queue.Metadata) {
-	if len(summaries) > 0 && t.q.metadata.present.Load() {
+	if len(summaries) > 0 {
 		sealed, _ := sealMetadata(summaries)
 		t.addMetadata(sealed)
 	}
@@ -92,10 +88,10 @@ func (w *writer) metadata(sealed map[string][]byte) {
 	}
 }
 
-// ReadMetadata implements queue.MetadataKeeper. Without keys it does no I/O once the table is known.
+// ReadMetadata implements queue.MetadataKeeper.
 func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
-	if err := q.require(ctx, q.metadata); err != nil || len(keys) == 0 {
-		return nil, err
+	if len(keys) == 0 {
+		return nil, nil
 	}
 	return collect(ctx, q, func(row pgx.CollectableRow) ([]byte, error) {
 		m, err := scanMetadata(row)
@@ -106,9 +102,6 @@ func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, erro
 // ListMetadata implements queue.MetadataKeeper. It reads on past damaged values, because callers take
 // a short page for the last.
 func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) (found []queue.Metadata, _ error) {
-	if err := q.require(ctx, q.metadata); err != nil {
-		return nil, err
-	}
 	for more := true; more && len(found) < limit; {
 		page, err := collect(ctx, q, scanMetadata, q.sql.listMetadata, q.flow, []byte(after), []byte(before), limit-len(found))
 		if err != nil {
@@ -126,9 +119,6 @@ func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit in
 // WriteMetadata implements queue.MetadataKeeper.
 func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
 	if err := ledger.CheckMetadata(changes); err != nil {
-		return err
-	}
-	if err := q.require(ctx, q.metadata); err != nil {
 		return err
 	}
 	sealed, bytes := sealMetadata(changes)

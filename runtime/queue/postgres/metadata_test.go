@@ -46,17 +46,6 @@ func hasMetadata(t *testing.T, q *postgres.Queue, keys ...string) {
 	}
 }
 
-func refusesMetadata(t *testing.T, q *postgres.Queue, epoch queue.Epoch, remedy string) {
-	t.Helper()
-	_, readErr := q.ReadMetadata(t.Context(), nil)
-	_, listErr := q.ListMetadata(t.Context(), "", "z", 1)
-	for _, err := range []error{readErr, listErr, q.WriteMetadata(t.Context(), epoch, metadataOf("a"), nil)} {
-		if !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), remedy) {
-			t.Errorf("metadata: error %v", err)
-		}
-	}
-}
-
 func snapshotWithMetadata(keys ...string) queue.Snapshot {
 	return queue.Snapshot{Cursor: 1, Records: func(func(queue.Record, error) bool) {}, Metadata: func(yield func(queue.Metadata, error) bool) {
 		for _, m := range metadataOf(keys...) {
@@ -88,7 +77,7 @@ func TestMetadataKeepsTheCacheAndTheFormat(t *testing.T) {
 	}
 }
 
-func TestFlowRunsWithoutTheRightToAddMetadata(t *testing.T) {
+func TestLoadWaitsWithoutTheRightToAddMetadata(t *testing.T) {
 	server := sharedServer(t)
 	database := server.Database(t)
 	owner := optionsAt(server.Address(), database)
@@ -96,18 +85,13 @@ func TestFlowRunsWithoutTheRightToAddMetadata(t *testing.T) {
 	must(t, server.Exec(t.Context(), database, fmt.Sprintf(`DROP TABLE workpulling.metadata;
 		CREATE ROLE %[1]s_guest LOGIN PASSWORD '%[2]s'; GRANT USAGE, CREATE ON SCHEMA workpulling TO %[1]s_guest;
 		GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA workpulling TO %[1]s_guest`, database, postgrestest.Password)))
-	guest := opened(t, postgres.Options{FlowUID: "guest", ConnString: strings.Replace(owner.ConnString, postgrestest.User, database+"_guest", 1)})
-	must(t, guest.Import(t.Context(), snapshotWithMetadata("left out"), nil))
-	_, state, epoch := load(t, guest)
-	if state.Capabilities != protocol.AllCapabilities || guest.MissingFeatures() != nil {
-		t.Errorf("capabilities %q, because of %v", state.Capabilities, guest.MissingFeatures())
+	options := postgres.Options{FlowUID: "guest", ConnString: strings.Replace(owner.ConnString, postgrestest.User, database+"_guest", 1)}
+	guest := waitsForAdditions(t, options, "a role that owns them")
+	if err := guest.Import(t.Context(), snapshotWithMetadata("key"), nil); err == nil {
+		t.Error("an import succeeded without its metadata")
 	}
-	store(t, guest, epoch, 1, "a")
-	ctx, _ := summaries.With(t.Context(), []summaries.Summary{{Seq: 2, ID: "a"}})
-	_, err := guest.Apply(ctx, epoch, queue.Batch{Confirms: []queue.JobRef{refTo(2, "a")}})
-	must(t, err)
-	refusesMetadata(t, guest, epoch, "a role that owns them")
 	opened(t, owner)
+	_, _, epoch := load(t, guest)
 	writeMetadata(t, guest, epoch, "key")
 	hasMetadata(t, guest, "key")
 }

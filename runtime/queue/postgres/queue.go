@@ -85,8 +85,8 @@ type Options struct {
 // Queue is the durable back-end on a shared database. See queue.WorkQueue for its methods.
 type Queue struct {
 	pool     *pgxpool.Pool
-	sql      statements // those that ignore the additions of addFeatures; see Queue.statements
-	flow     int32      // the key of the flow's rows
+	sql      *statements
+	flow     int32 // the key of the flow's rows
 	uid      string
 	clock    func() time.Time
 	random   io.Reader
@@ -102,8 +102,7 @@ type Queue struct {
 	flowPage    pageHint                  // see searchFlow
 	serverStart atomic.Pointer[time.Time] // see ServerStart
 
-	features, metadata *addition
-	featureSQL         statements // for a schema that has features
+	outdated atomic.Pointer[error] // why the schema lacks an addition; nil if it has all
 
 	name    queue.FlowName
 	nameErr error // why name could not be recorded
@@ -171,7 +170,8 @@ func (q *Queue) prepare(ctx context.Context, options Options) error {
 	if err := migrate(ctx, q.pool, q.sql.schema); err != nil {
 		return err
 	}
-	if err := q.ensureAdditions(ctx); err != nil {
+	// Load tries again and reports it. Until then a standby can still ask for the owner.
+	if err := q.ensureAdditions(ctx); err != nil && !errors.Is(err, errOutdated) {
 		return err
 	}
 	secret, err := queue.NewSecret(q.random)

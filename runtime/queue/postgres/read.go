@@ -20,7 +20,7 @@ import (
 
 // ReadJobs implements queue.WorkQueue. It reads the asked jobs and nothing else.
 func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
-	found, err := collect(ctx, q, scanJob, q.statements().readJobs, q.flow, seqs)
+	found, err := collect(ctx, q, scanJob, q.sql.readJobs, q.flow, seqs)
 	if sqlState(err) == dataCorrupted {
 		err = cmp.Or(q.findDamaged(ctx, seqs), err)
 	}
@@ -41,11 +41,11 @@ func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, err
 // findDamaged reads jobs one by one, because the server's own report of damage names no row.
 func (q *Queue) findDamaged(ctx context.Context, seqs []int64) error {
 	for _, seq := range seqs {
-		_, cause := collect(ctx, q, scanJob, q.statements().readJobs, q.flow, []int64{seq})
+		_, cause := collect(ctx, q, scanJob, q.sql.readJobs, q.flow, []int64{seq})
 		if sqlState(cause) != dataCorrupted {
 			continue
 		}
-		entries, err := collect(ctx, q, scanEntry, q.statements().bySeq, q.flow, []int64{seq})
+		entries, err := collect(ctx, q, scanEntry, q.sql.bySeq, q.flow, []int64{seq})
 		if err != nil || len(entries) == 0 {
 			return err
 		}
@@ -56,7 +56,7 @@ func (q *Queue) findDamaged(ctx context.Context, seqs []int64) error {
 
 // Lookup implements queue.WorkQueue. The server shows nothing that is not flushed.
 func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, bool, error) {
-	found, err := collect(ctx, q, scanOnlyAccepted, q.statements().lookup, q.flow, []byte(messageID))
+	found, err := collect(ctx, q, scanOnlyAccepted, q.sql.lookup, q.flow, []byte(messageID))
 	if err != nil || len(found) == 0 {
 		return queue.JobState{}, false, err
 	}
@@ -108,7 +108,7 @@ func (q *Queue) ServerStart() time.Time {
 
 // ListDeadLetters implements queue.WorkQueue.
 func (q *Queue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error) {
-	found, err := collect(ctx, q, scanEntry, q.statements().deadLetters, q.flow, after, max(limit, 0))
+	found, err := collect(ctx, q, scanEntry, q.sql.deadLetters, q.flow, after, max(limit, 0))
 	letters := make([]queue.DeadLetter, len(found))
 	for i, e := range found {
 		letters[i] = e.DeadLetter()
@@ -118,7 +118,7 @@ func (q *Queue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]
 
 // ListOrphans implements queue.OrphanKeeper.
 func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.Orphan, error) {
-	found, err := collect(ctx, q, scanEntry, q.statements().orphans, q.flow, after, before.UnixNano(), max(limit, 0))
+	found, err := collect(ctx, q, scanEntry, q.sql.orphans, q.flow, after, before.UnixNano(), max(limit, 0))
 	slices.SortFunc(found, func(a, b ledger.Entry) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
 	orphans := make([]queue.Orphan, min(len(found), max(limit, 0)))
 	for i := range orphans {
@@ -175,5 +175,5 @@ func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
 		err := row.Scan(&b.headers)
 		headers, _ := b.decodeHeaders() // ReadJobs reports damage
 		return cloudevents.TypeOf(headers), err
-	}, q.statements().readHeaders, q.flow, seqs)
+	}, q.sql.readHeaders, q.flow, seqs)
 }

@@ -45,13 +45,18 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 	if version == 1 {
 		fence, drops = q.sql.inSchema(fenceFormat1), []string{q.sql.dropJobs, q.sql.inSchema(dropSettledFormat1)}
 	}
-	if _, err := q.detect(ctx, q.pool, q.metadata); err != nil {
+	hasFeatures, err := featuresAddition.exists(ctx, q.pool, q.sql.schema)
+	if err != nil {
 		return false, err
 	}
-	if q.features.present.Load() {
+	if hasFeatures {
 		drops = append(drops, q.sql.dropResults, q.sql.dropCallbacks)
 	}
-	if q.metadata.present.Load() {
+	hasMetadata, err := metadataAddition.exists(ctx, q.pool, q.sql.schema)
+	if err != nil {
+		return false, err
+	}
+	if hasMetadata {
 		drops = append(drops, q.sql.dropMetadata)
 	}
 	var recorded queue.FlowName

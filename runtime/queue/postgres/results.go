@@ -80,9 +80,6 @@ func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredR
 // The list ends after the result with which the bodies reach maxBytes. If that is 0, it has every id
 // and no bodies.
 func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
-	if err := q.requireFeatures(ctx); err != nil {
-		return nil, err
-	}
 	type numbered struct {
 		queue.StoredResult
 		number, total int64 // of the id, from 1, and the bytes up to its body's end
@@ -90,7 +87,7 @@ func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) (
 	found, err := collect(ctx, q, func(row pgx.CollectableRow) (r numbered, err error) {
 		r.StoredResult, err = scanResult(row, &r.number, &r.total)
 		return r, err
-	}, q.statements().readResults, q.flow, bytesOf(ids), maxBytes)
+	}, q.sql.readResults, q.flow, bytesOf(ids), maxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -109,11 +106,8 @@ func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) (
 
 // Erase implements queue.Eraser. It commits alone, so that the result it reads is the latest.
 func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	if err := q.requireFeatures(ctx); err != nil {
-		return err
-	}
 	do := func(t *transaction, now time.Time) error {
-		rows, _ := t.conn.Query(ctx, q.featureSQL.readResults, q.flow, bytesOf([]string{ref.MessageID}), 0) // rows has the error too
+		rows, _ := t.conn.Query(ctx, q.sql.readResults, q.flow, bytesOf([]string{ref.MessageID}), 0) // rows has the error too
 		result, err := pgx.CollectOneRow(rows, func(row pgx.CollectableRow) (queue.StoredResult, error) { return scanResult(row, nil, nil) })
 		if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 			return err
@@ -149,7 +143,7 @@ func (q *Queue) planTrim(ctx context.Context, db batcher, bounds queue.ResultBou
 	)
 	b := &pgx.Batch{}
 	q.queueSearchSettings(b)
-	b.Queue(q.statements().oldestResults, q.flow, max(limit, 0)).Query(func(rows pgx.Rows) error {
+	b.Queue(q.sql.oldestResults, q.flow, max(limit, 0)).Query(func(rows pgx.Rows) error {
 		targets := []any{&epoch, &writer, &now, &totals.Results, &totals.Bytes, &key.turn, &key.place, &storedAt, &bytes}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
 			seen++
@@ -178,9 +172,6 @@ type batcher interface {
 // TrimResults implements queue.ResultKeeper. It takes the flow's lock only if there is something to
 // remove.
 func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
-	if err := q.requireFeatures(ctx); err != nil {
-		return 0, queue.ResultTotals{}, err
-	}
 	first, err := q.planTrim(ctx, q.pool, bounds, min(limit, 1))
 	if err == nil {
 		err = q.checkEpoch(epoch, first.flow)

@@ -84,7 +84,7 @@ func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) err
 			return err
 		}
 		contents := queue.Snapshot{Cursor: s.flow.cursor, Audit: s.audit, Records: stream(ctx, q, s.readRecords), LastCallback: s.lastCallback}
-		if q.metadata.present.Load() {
+		if s.hasMetadata {
 			contents.Metadata = stream(ctx, q, s.readMetadata)
 		}
 		if s.flow.format >= FormatJobFeatures {
@@ -108,7 +108,8 @@ func stream[T any](ctx context.Context, q *Queue, read func(context.Context, fun
 // statistics, which know nothing of a new flow.
 type snapshot struct {
 	q            *Queue
-	sql          *statements
+	sql          *statements // for the schema as it is, because an export adds nothing
+	hasMetadata  bool
 	tx           pgx.Tx
 	flow         flowRow
 	audit        []queue.AuditLine
@@ -128,11 +129,16 @@ type historyRow struct {
 type settledSpan struct{ First, Last, Since int64 }
 
 func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
-	if _, err := q.detect(ctx, tx, q.metadata); err != nil {
+	hasFeatures, err := featuresAddition.exists(ctx, tx, q.sql.schema)
+	if err != nil {
+		return nil, err
+	}
+	hasMetadata, err := metadataAddition.exists(ctx, tx, q.sql.schema)
+	if err != nil {
 		return nil, err
 	}
 	s := &snapshot{
-		q: q, sql: q.statements(), tx: tx,
+		q: q, sql: statementsOf(q.sql.schema, hasFeatures), tx: tx, hasMetadata: hasMetadata,
 		ids:       rowCursor[ledger.Entry]{name: "export_ids", scan: scanEntry},
 		jobs:      rowCursor[ledger.Entry]{name: "export_jobs", scan: scanEntry},
 		windows:   rowCursor[settledSpan]{name: "export_windows", scan: pgx.RowToStructByPos[settledSpan]},

@@ -70,7 +70,7 @@ const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, un
 const serverTime = `SELECT (extract(epoch FROM clock_timestamp()) * 1000000000)::bigint`
 
 // alternatives are written {{with|without}} the additions of addFeatures. Both forms of a statement
-// have the same arguments and the same columns.
+// have the same arguments and the same columns. An export needs the second, because it adds nothing.
 var alternatives = regexp.MustCompile(`\{\{([^|]*)\|([^}]*)\}\}`)
 
 func selectVariant(text string, features bool) string {
@@ -80,13 +80,13 @@ func selectVariant(text string, features bool) string {
 	return alternatives.ReplaceAllString(text, "$2")
 }
 
-func statementsOf(schema string, features bool) statements {
+func statementsOf(schema string, features bool) *statements {
 	names := strings.NewReplacer("$ENTRY", selectVariant(entryOfID, features), "$JOB", selectVariant(entryOfJob, features),
 		"$BY_SEQ", bySeqOf, "$BY_ID", byIDOf, "$IN_RANGE", inRange, "$S", pgx.Identifier{schema}.Sanitize())
 	in := func(text string) string {
 		return names.Replace(selectVariant(strings.ReplaceAll(text, "$OF_ID", entriesOfID), features))
 	}
-	return statements{
+	return &statements{
 		schema: schema, features: features, featureStatements: featureStatementsOf(in),
 
 		addFlow:  in(`INSERT INTO $S.flows (uid, secret) VALUES ($1, $2) ON CONFLICT (uid) DO NOTHING`),
@@ -122,13 +122,13 @@ func statementsOf(schema string, features bool) statements {
 		raiseFormat: in(`UPDATE $S.flows SET secret = substring(secret FOR 32) || $2::bytea WHERE flow = $1`),
 
 		insertJobs: in(`INSERT INTO $S.jobs (flow, seq, status, accepted, attempts, uncounted, payload_bytes, stored_at, sum, message_id, digest,
-				reason, headers, payload, body_sum{{, details|}})
-			SELECT $1::integer, u.seq, 1, false, 0, 0, octet_length(u.payload), u.at, u.sum, u.id, u.digest, '', u.headers, u.payload, u.body_sum
-				{{, nullif(u.details, '')|}}
+				reason, headers, payload, body_sum, details)
+			SELECT $1::integer, u.seq, 1, false, 0, 0, octet_length(u.payload), u.at, u.sum, u.id, u.digest, '', u.headers, u.payload, u.body_sum,
+				nullif(u.details, '')
 			FROM unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[], $7::bytea[], $8::bytea[], $9::bytea[], $10::bigint[])
 				AS u (seq, at, sum, id, digest, details, headers, payload, body_sum)`),
 		updateJobs: in(`UPDATE $S.jobs AS j SET status = u.status, accepted = u.accepted, attempts = u.attempts, uncounted = u.uncounted,
-				since = u.since, sum = u.sum, reason = u.reason{{, details = nullif(u.details, '')|}}
+				since = u.since, sum = u.sum, reason = u.reason, details = nullif(u.details, '')
 			FROM unnest($2::bigint[], $3::smallint[], $4::boolean[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[],
 				$10::bytea[]) AS u (n, status, accepted, attempts, uncounted, since, sum, reason, details)
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.jobs WHERE $BY_SEQ) AS at
@@ -139,7 +139,7 @@ func statementsOf(schema string, features bool) statements {
 
 		insertIDs: in(insertIDs),
 		updateIDs: in(`UPDATE $S.ids AS i SET status = u.status, accepted = u.accepted, attempts = u.attempts, uncounted = u.uncounted,
-				since = u.since, sum = u.sum{{, details = nullif(u.details, '')|}}
+				since = u.since, sum = u.sum, details = nullif(u.details, '')
 			FROM unnest($2::bigint[], $3::smallint[], $4::boolean[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[])
 				AS u (n, status, accepted, attempts, uncounted, since, sum, details)
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.ids WHERE $BY_SEQ) AS at

@@ -82,7 +82,7 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 		return errs, err
 	}
 	q.forcedLookups = max(q.forcedLookups-1, 0)
-	t := &transaction{q: q, sql: q.statements(), conn: conn, view: newView()}
+	t := &transaction{q: q, sql: q.sql, conn: conn, view: newView()}
 	if err := t.begin(ctx, group); err != nil {
 		return nil, err
 	}
@@ -341,9 +341,6 @@ func (t *transaction) updateAccepted() {
 
 // commit writes all changes and commits in one round trip. If begin is set, it also sends BEGIN.
 func (t *transaction) commit(ctx context.Context, begin bool) error {
-	if err := t.checkFeatures(); err != nil {
-		return err
-	}
 	b := &pgx.Batch{}
 	if begin {
 		b.Queue(t.sql.begin)

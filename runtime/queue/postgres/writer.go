@@ -228,7 +228,7 @@ func (w *writer) updateIDs(entries []*trackedEntry) {
 // history adds attempts. One statement can change a row only once, so a job's further attempts
 // follow in further statements.
 func (w *writer) history(attempts []queue.JobAttempt) {
-	for w.sql.features && len(attempts) > 0 {
+	for len(attempts) > 0 {
 		var (
 			seqs   []int64
 			sealed [][]byte
@@ -250,7 +250,7 @@ func (w *writer) history(attempts []queue.JobAttempt) {
 
 // endHistories goes before the other updates of the rows, whose new versions are then small enough for a full disk.
 func (w *writer) endHistories(seqs []int64) {
-	if w.sql.features && len(seqs) > 0 {
+	if len(seqs) > 0 {
 		w.b.Queue(w.sql.clearHistories, w.flow, seqs)
 	}
 }
