@@ -63,14 +63,8 @@ func anchors(t *testing.T, page string) (all []string) {
 	return all
 }
 
-// movedPages only point to other pages. They stay because released programs and outside links name them.
-var movedPages = []string{"docs/guides/move-from-keda.md", "docs/guides/sdk.md", "docs/guides/tasks.md"}
-
 func TestEveryPageIsInAnIndex(t *testing.T) {
 	var listed []link
-	for _, page := range glob(t, movedPages...) {
-		listed = append(listed, link{file: page})
-	}
 	for _, index := range glob(t, "docs/README.md", "docs/design/README.md") {
 		listed = append(listed, link{file: index})
 		listed = append(listed, links(t, index)...)
