@@ -34,7 +34,6 @@ function write(file, content) {
 // sectionOf returns the title under which the navigation lists a page.
 function sectionOf(page) {
   if (page.startsWith("examples/")) return "Tutorials";
-  if (page === "UPGRADING.md") return "Operate";
   if (page === "CHANGELOG.md" || /^(charts|config)\//.test(page)) return "Reference";
   const folder = page.match(/^docs\/([^/]+)\//)?.[1];
   if (!folder || folder === "design") return CONTRIBUTORS;
