@@ -131,19 +131,13 @@ func (o observation) flowProblems() []flowstate.Problem {
 	answered := o.report != nil
 	works := answered && o.report.State != runtimeconfig.StateFailed && o.report.State != runtimeconfig.StateLoading
 	ready := meta.IsStatusConditionTrue(o.flow.Status.Conditions, v1alpha1.ConditionReady)
-	switch {
-	case !answered:
-	case o.report.Problems != nil:
+	if answered {
 		problems = slices.Clone(o.report.Problems)
-	case works || ready || len(o.flow.Status.Conditions) == 0:
-		problems = o.report.releasedProblems(flowstate.FlowOf(o.namespace, o.flow), o.flow.Spec.RecoverNonce)
-	default:
-		answered = false // a released producer tells the operator more about a failure
 	}
-	for _, p := range flowstate.OfFlow(&o.flow.Status) {
+	for _, p := range flowstate.OfStatus(o.flow.Status.Problems) {
 		same := slices.IndexFunc(problems, func(other flowstate.Problem) bool { return other.Reason == p.Reason })
 		switch {
-		case same >= 0 && o.flow.Status.Problems != nil && p.Severity == v1alpha1.SeverityError:
+		case same >= 0 && p.Severity == v1alpha1.SeverityError:
 			problems[same] = p // the operator adds what it knows of pods and volumes
 		case answered && flowstate.InReport(p.Reason):
 		case ready && p.Severity == v1alpha1.SeverityTransient:
@@ -166,7 +160,7 @@ func (o observation) flowProblems() []flowstate.Problem {
 func (o observation) sourceProblems() (failing, hindered []Diagnosis) {
 	for _, source := range o.sources {
 		object := "jobsource " + source.Name
-		for _, p := range flowstate.OfSource(&source.Status) {
+		for _, p := range flowstate.OfStatus(source.Status.Problems) {
 			switch {
 			case o.reportCovers(source.Name, p):
 			case p.Severity == v1alpha1.SeverityWarning:
@@ -204,7 +198,7 @@ func (o observation) poolProblems(stalled bool) (paused, others []Diagnosis) {
 			others = append(others, o.finalizers(name, pool, v1alpha1.FinalizerPool))
 			continue
 		}
-		for _, p := range flowstate.OfPool(&pool.Status) {
+		for _, p := range flowstate.OfStatus(pool.Status.Problems) {
 			switch {
 			case isDeletion(p):
 				others = append(others, o.ofPool(pool, p.Causing(name+" is being deleted")))
@@ -224,7 +218,7 @@ func (o observation) poolProblems(stalled bool) (paused, others []Diagnosis) {
 // worstPool describes the first pool that needs a person, or else the first that is not ready.
 func (o observation) worstPool() (worst Diagnosis) {
 	for _, pool := range o.pools {
-		for _, p := range flowstate.OfPool(&pool.Status) {
+		for _, p := range flowstate.OfStatus(pool.Status.Problems) {
 			d := o.ofPool(pool, p.Causing("pool "+pool.Name+" has no ready worker"))
 			if p.Severity == v1alpha1.SeverityError {
 				return d
@@ -427,6 +421,12 @@ func (o observation) backlogFull() bool {
 	return condition(o.flow.Status.Conditions, v1alpha1.ConditionQueueAvailable, metav1.ConditionTrue).Reason == v1alpha1.ReasonBacklogFull
 }
 
+// What blocked and scheduled jobs may wait for. A flow's status has only their phases, and no reasons.
+const (
+	forATurn = " for a turn under spec.keys or spec.limits, or for workers to return after a restart of the producer"
+	forATime = " for a start time or a retry"
+)
+
 // activity describes a flow with nothing wrong.
 func (o observation) activity() Diagnosis {
 	counts := o.counts()
@@ -437,9 +437,9 @@ func (o observation) activity() Diagnosis {
 	case counts.Running+counts.Runnable > 0:
 		return finding(HealthOK, "Working", fmt.Sprintf("%s running and %d waiting", flowstate.Count(counts.Running, "job is", "jobs are"), counts.Waiting()), "")
 	case counts.Blocked > 0:
-		return finding(HealthOK, "Limited", cmp.Or(waitsFor, releasedWaitsFor(counts)), "")
+		return finding(HealthOK, "Limited", cmp.Or(waitsFor, flowstate.Count(counts.Blocked, "job waits", "jobs wait")+forATurn), "")
 	case counts.Scheduled > 0:
-		return finding(HealthOK, "Scheduled", cmp.Or(waitsFor, releasedWaitsFor(counts)), "")
+		return finding(HealthOK, "Scheduled", cmp.Or(waitsFor, flowstate.Count(counts.Scheduled, "job waits", "jobs wait")+forATime), "")
 	}
 	return finding(HealthOK, reasonIdle, "No job is waiting", "")
 }

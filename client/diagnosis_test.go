@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/redact"
 )
@@ -35,16 +36,19 @@ func readiness(status metav1.ConditionStatus, reason, message string) []metav1.C
 	return []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: status, Reason: reason, Message: message}}
 }
 
-func (o *observation) breakPool(ready int32, reason, message string) {
-	o.pools[0].Spec.Replicas = ptr.To(ready + 1)
-	o.pools[0].Status.Ready, o.pools[0].Status.Conditions = &ready, readiness(metav1.ConditionFalse, reason, message)
-}
-
-// failPool is breakPool by an operator that writes status.problems.
+// failPool makes the pool one worker short, because of a problem.
 func (o *observation) failPool(ready int32, reason, cause, remedy string) {
 	p := flowstate.New(reason, cause, remedy)
-	o.breakPool(ready, reason, p.Message())
+	o.pools[0].Spec.Replicas = ptr.To(ready + 1)
+	o.pools[0].Status.Ready, o.pools[0].Status.Conditions = &ready, readiness(metav1.ConditionFalse, reason, p.Message())
 	o.pools[0].Status.Problems = []v1alpha1.Problem{p.ToAPI()}
+}
+
+// reports gives the producer's answer the problems of a report.
+func (o *observation) reports(s *protocolv1.FlowStats) {
+	s.State = o.report.State
+	s.QueueAvailable = s.QueueMessage == ""
+	o.report.Problems = flowstate.FlowOf(o.namespace, o.flow).Problems(s)
 }
 
 // record gives the flow a condition and its entry in status.problems.
@@ -61,6 +65,11 @@ func (o *observation) deleteFlow(finalizer string) {
 func (o *observation) addSource(kind string, status metav1.ConditionStatus, reason string) {
 	source := &v1alpha1.JobSource{ObjectMeta: metav1.ObjectMeta{Name: "in"}}
 	source.Status.Conditions = []metav1.Condition{{Type: kind, Status: status, Reason: reason, Message: "cause"}}
+	p := flowstate.New(reason, "cause", "")
+	if kind != v1alpha1.ConditionReady {
+		p = p.AsWarning()
+	}
+	source.Status.Problems = []v1alpha1.Problem{p.ToAPI()}
 	o.sources = append(o.sources, source)
 }
 
@@ -166,7 +175,7 @@ var diagnoses = map[string]struct {
 	"failing-handler.yaml": {
 		func(o *observation) {
 			o.failPool(1, v1alpha1.ReasonRevisionPaused, "every job fails", "fix the handler")
-			o.report.Counts.DeadLetters = 5
+			o.reports(&protocolv1.FlowStats{DeadLetters: 5})
 		},
 		"Error RevisionPaused: Pool p is paused: every job fails; fix the handler. Also JobsDeadLettered.",
 	},
@@ -186,36 +195,42 @@ var diagnoses = map[string]struct {
 		"Warning RevisionPaused: Pool p needs attention: jobs of g fail; fix the handler.",
 	},
 	"a dead letter": {
-		func(o *observation) { o.report.Counts.DeadLetters = 1 },
+		func(o *observation) { o.reports(&protocolv1.FlowStats{DeadLetters: 1}) },
 		"Warning JobsDeadLettered: 1 job is a dead letter; read why with `workpulling dead-letters list f -n shop`, then redrive or drop.",
 	},
 	"storage-class.yaml": {
 		func(o *observation) {
-			o.report, o.flow.Status.Conditions = nil, readiness(metav1.ConditionFalse, v1alpha1.ReasonVolumePending, "no such class; create it")
+			o.report = nil
+			o.record(v1alpha1.ConditionReady, metav1.ConditionFalse, flowstate.New(v1alpha1.ReasonVolumePending, "no such class", "create it"))
 		},
 		"Error VolumePending: The flow is not ready: no such class; create it.",
 	},
 	"quota.yaml": {
-		func(o *observation) { o.breakPool(1, v1alpha1.ReasonQuotaExceeded, "exceeded quota; raise the quota") },
+		func(o *observation) { o.failPool(1, v1alpha1.ReasonQuotaExceeded, "exceeded quota", "raise the quota") },
 		"Warning QuotaExceeded: Pool p is short of workers: exceeded quota; raise the quota.",
 	},
 	"a sidecar without memory": {
 		func(o *observation) {
-			o.breakPool(1, v1alpha1.ReasonPodsFailing, "it ended with exit code 137 (OOMKilled); raise spec.runtime.resources.limits.memory")
+			o.failPool(1, v1alpha1.ReasonPodsFailing, "it ended with exit code 137 (OOMKilled)", "raise spec.runtime.resources.limits.memory")
 		},
 		"Warning PodsFailing: Pool p is short of workers: it ended with exit code 137 (OOMKilled); raise spec.runtime.resources.limits.memory.",
 	},
 	"a full queue": {
-		func(o *observation) { o.report.QueueProblem, o.report.QueueFull = "no space", true },
+		func(o *observation) {
+			o.reports(&protocolv1.FlowStats{QueueMessage: "no space", QueueCode: runtimeconfig.QueueFull})
+		},
 		"Error QueueFull: New jobs are refused, or were within the last minute: no space; add workers, or raise spec.queue.local.size where the StorageClass lets volumes grow.",
 	},
 	"a queue without memory": {
-		func(o *observation) { o.report.QueueProblem, o.report.QueueLacksMemory = "used up; get more", true },
+		func(o *observation) {
+			o.reports(&protocolv1.FlowStats{QueueMessage: "used up; get more", QueueCode: runtimeconfig.QueueNoMemory})
+		},
 		"Error InsufficientMemory: New jobs are refused, or were within the last minute: the producer's memory is used up by the index of the backlog; add workers, or raise spec.runtime.resources.limits.memory.",
 	},
 	"a queue without memory, in the conditions": {
 		func(o *observation) {
-			o.report, o.flow.Status.Conditions = nil, readiness(metav1.ConditionFalse, v1alpha1.ReasonInsufficientMemory, "used up; get more")
+			o.report = nil
+			o.record(v1alpha1.ConditionReady, metav1.ConditionFalse, flowstate.New(v1alpha1.ReasonInsufficientMemory, "used up", "get more"))
 		},
 		"Error InsufficientMemory: Used up; get more.",
 	},
@@ -225,6 +240,7 @@ var diagnoses = map[string]struct {
 				Type: v1alpha1.ConditionScalingActive, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonAutoscalerAmbiguous,
 				Message: "HorizontalPodAutoscaler h targets the pool; remove one of them",
 			})
+			o.pools[0].Status.Problems = []v1alpha1.Problem{flowstate.Warning(v1alpha1.ReasonAutoscalerAmbiguous, "HorizontalPodAutoscaler h targets the pool", "remove one of them").ToAPI()}
 		},
 		"Warning AutoscalerAmbiguous: Pool p needs attention: HorizontalPodAutoscaler h targets the pool; remove one of them.",
 	},
@@ -236,11 +252,16 @@ var diagnoses = map[string]struct {
 				Type: v1alpha1.ConditionScalingActive, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonAutoscalerAmbiguous,
 				Message: "ScaledObject s targets the pool; remove one of them",
 			}
+			o.pools[0].Status.Problems = []v1alpha1.Problem{flowstate.Warning(v1alpha1.ReasonAutoscalerAmbiguous, "ScaledObject s targets the pool", "remove one of them").ToAPI()}
 		},
 		"Warning AutoscalerAmbiguous: Pool p needs attention: ScaledObject s targets the pool; remove one of them.",
 	},
 	"small-backlog.yaml": {
-		func(o *observation) { o.scaleToZero(); o.report.Counts.Runnable, o.report.BacklogFull = 5, true },
+		func(o *observation) {
+			o.scaleToZero()
+			o.report.Counts.Runnable, o.report.BacklogFull = 5, true
+			o.reports(&protocolv1.FlowStats{BacklogFull: true, BacklogJobs: 5})
+		},
 		"Error PoolsAtZero: 5 jobs wait in a full backlog, but pool p has 0 replicas; add workers with `kubectl scale workerpool p --replicas=1 -n shop`. Also BacklogFull.",
 	},
 	"idle":      {func(*observation) {}, "OK Idle: No job is waiting."},
@@ -274,7 +295,7 @@ var diagnoses = map[string]struct {
 		func(o *observation) {
 			o.sleep()
 			o.report.Counts.Runnable = 1
-			o.report.Problems = flowstate.FlowOf("shop", o.flow).Problems(&protocolv1.FlowStats{State: "Running", QueueAvailable: true, OperatorUnreachable: true})
+			o.reports(&protocolv1.FlowStats{OperatorUnreachable: true})
 		},
 		"Warning OperatorUnreachable: The operator does not answer, so pools are not scaled or repaired, and their status may be out of date; check its pods with " +
 			"`kubectl get pods -A -l app.kubernetes.io/name=workpulling`, and the producer's network path to its port 9443.",
@@ -282,9 +303,11 @@ var diagnoses = map[string]struct {
 	"a job keeps failing": {
 		func(o *observation) {
 			o.report.Counts.Scheduled = 1
-			o.report.Problems = flowstate.FlowOf("shop", o.flow).Problems(&protocolv1.FlowStats{State: "Running", QueueAvailable: true, FailingJob: "a"})
+			o.reports(&protocolv1.FlowStats{FailingJob: "a", FailingJobReason: "500"})
 		},
-		"Warning JobFailing: Job \"a\" has failed several attempts, and is retried; read why with `workpulling jobs get f 'a' -n shop`, then remove the cause or cancel the job.",
+		`Warning JobFailing: A job fails with "500", and the flow has 1 retrying job; job "a" has failed several attempts, and is retried; ` +
+			"find them with `workpulling jobs list f --state retrying -n shop`, then remove the cause and make them due with " +
+			"`workpulling jobs retry f --state retrying -n shop`, or cancel them with `workpulling jobs cancel f --state retrying -n shop`.",
 	},
 	"a handler that warns": {
 		func(o *observation) {
@@ -298,7 +321,7 @@ var diagnoses = map[string]struct {
 	},
 	"a scale-up": {
 		func(o *observation) {
-			o.breakPool(1, v1alpha1.ReasonWorkersUnready, "1 of 2")
+			o.failPool(1, v1alpha1.ReasonWorkersUnready, "1 of 2", "")
 			o.report.Counts.Running = 1
 		},
 		"OK Working: 1 job is running and 0 waiting.",
@@ -319,7 +342,7 @@ var diagnoses = map[string]struct {
 	},
 	"a stale condition": {
 		func(o *observation) {
-			o.flow.Status.Conditions = readiness(metav1.ConditionFalse, v1alpha1.ReasonPodStarting, "starting")
+			o.record(v1alpha1.ConditionReady, metav1.ConditionFalse, flowstate.New(v1alpha1.ReasonPodStarting, "starting", ""))
 		},
 		"OK Idle: No job is waiting.",
 	},
@@ -329,33 +352,40 @@ var diagnoses = map[string]struct {
 	},
 	"a source": {
 		func(o *observation) {
-			o.report.Sources = []Source{{Name: "a", State: "Paused"}, {Name: "s", State: "QueueNotFound", Message: "no queue"}}
+			o.reports(&protocolv1.FlowStats{Sources: []*protocolv1.SourceStatus{
+				{Name: "a", Reason: "Paused"}, {Name: "s", Reason: "QueueNotFound", Cause: "no queue"},
+			}})
 		},
 		"Error QueueNotFound: Source s does not read: no queue; see `kubectl describe jobsource s -n shop`.",
 	},
 	"a source with its own remedy": {
 		func(o *observation) {
-			o.report.Sources = []Source{{Name: "s", State: "CredentialsRefused", Message: "wrong password; correct the Secret"}}
+			o.reports(&protocolv1.FlowStats{Sources: []*protocolv1.SourceStatus{
+				{Name: "s", Reason: "CredentialsRefused", Cause: "wrong password", Remedy: "correct the Secret"},
+			}})
 		},
 		"Error CredentialsRefused: Source s does not read: wrong password; correct the Secret.",
 	},
 	"messages set aside": {
 		func(o *observation) {
-			o.report.Sources = []Source{{Name: "s", State: "Reading", SetAside: 2, SetAsideMessage: "7 is too large"}}
+			o.reports(&protocolv1.FlowStats{Sources: []*protocolv1.SourceStatus{
+				{Name: "s", Reason: "Reading", SetAside: 2, SetAsideMessage: "7 is too large"},
+			}})
 		},
 		"Warning MessagesSetAside: Source s has set 2 messages aside: 7 is too large; remove the cause, or delete the message at the broker.",
 	},
 	"halted": {
 		func(o *observation) {
-			o.namespace, o.report.State, o.report.Failure = "", "Failed", "stage Load: damaged"
+			o.namespace, o.report.State = "", "Failed"
+			o.reports(&protocolv1.FlowStats{FailureStage: "Load", FailureReason: "damaged"})
 		},
-		"Error DeliveryFailed: The flow is halted: stage Load: damaged; remove the cause, then change spec.recoverNonce in the manifest and restart.",
+		"Error LoadFailed: The flow is halted: stage Load: damaged; remove the cause, then change spec.recoverNonce in the manifest and restart.",
 	},
 	"stalled": {
 		func(o *observation) {
-			o.report.Stall, o.report.BlockedKeys, o.report.Counts.DeadLetters = "blocked by dead letters", 1, 1
+			o.reports(&protocolv1.FlowStats{StallMessage: "no worker asks", DeadLetters: 1, Jobs: &protocolv1.JobCounts{BlockedKeys: 1}})
 		},
-		"Error JobsStalled: Jobs do not move: blocked by dead letters; see `workpulling dead-letters list f -n shop`. Also KeysBlocked. Also JobsDeadLettered.",
+		"Error JobsStalled: Jobs do not move: no worker asks; look at the waiting jobs with `workpulling jobs list f --state unfinished -n shop`. Also KeysBlocked. Also JobsDeadLettered.",
 	},
 	"a producer's own problems, also with a reason of a later release": {
 		func(o *observation) { o.report.Problems = []flowstate.Problem{flowstate.New("Later", "a; b", "c")} },

@@ -17,7 +17,6 @@ func TestListAndDetailShowEveryProblem(t *testing.T) {
 		for _, p := range detail.report.Problems {
 			stored.Problems = append(stored.Problems, p.ToAPI())
 		}
-		stored.ConditionsHash = flowstate.HashConditions(stored.Conditions, stored.Problems)
 		list := detail
 		list.report = nil
 		for view, o := range map[string]observation{"list": list, "detail": detail} {

@@ -742,14 +742,6 @@ type WorkPullingFlowStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Problems []Problem `json:"problems,omitempty"`
 
-	// conditionsHash identifies the conditions with which problems was written. It
-	// stops matching when an older operator changes them.
-	//
-	// +optional
-	// +kubebuilder:validation:MinLength=1
-	// +kubebuilder:validation:MaxLength=64
-	ConditionsHash string `json:"conditionsHash,omitempty"`
-
 	// observedGeneration is the generation that this status describes, or -1 before the
 	// operator first writes it.
 	//

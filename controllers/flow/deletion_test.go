@@ -80,7 +80,9 @@ func TestEnding(t *testing.T) {
 			wantText: "1 job is not confirmed and 2 dead letters wait; wait until the workers have done the jobs, and re-drive or drop each dead letter, or keep",
 		},
 		"scheduled jobs and a pool that sleeps": {
-			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Scheduled: 3}}),
+			o: deleted(nil).reporting(&protocolv1.FlowStats{
+				State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Scheduled: 3, Waits: []int64{waits.StartTime: 3}},
+			}),
 			wantText: "3 jobs are not confirmed (3 scheduled for later, 0 blocked by keys or limits); wait until they are due, run them now with `workpulling jobs retry orders ID -n shop`, or cancel them with `workpulling jobs cancel orders ID -n shop`",
 		},
 		"jobs without a due time": {
@@ -91,7 +93,9 @@ func TestEnding(t *testing.T) {
 			wantText: "too large; repair the workers",
 		},
 		"limited jobs": {
-			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Blocked: 3}}),
+			o: deleted(nil).reporting(&protocolv1.FlowStats{
+				State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Blocked: 3, Waits: []int64{waits.KeyBusy: 3}},
+			}),
 			wantText: "3 blocked by keys or limits); wait, relax spec.keys or spec.limits",
 		},
 		"jobs behind a dead letter": {

@@ -40,12 +40,6 @@ func TestStatusShowsEveryProblem(t *testing.T) {
 		if diff := cmp.Diff(status.Problems, restarted.Problems); diff != "" {
 			t.Errorf("a restart of the operator changes the problems:\n%s", diff)
 		}
-
-		recovered, _ := makeStatus(serving(), plan{}, applied{})
-		status.Conditions = recovered.Conditions
-		if stale := flowstate.OfFlow(&status); len(stale) > 0 {
-			t.Errorf("a rollback of the operator leaves %v", stale)
-		}
 	}
 }
 

@@ -83,7 +83,7 @@ const maxProblems = 16
 // listProblems writes the problems of the conditions and all others in the report. A condition's
 // version of a problem wins, because it adds what the operator knows of pods and volumes.
 func (o *observation) listProblems(status *v1alpha1.WorkPullingFlowStatus, ready conditions.Condition, others []conditions.Condition) {
-	reported := flowstate.OfFlow(&o.flow.Status)
+	reported := flowstate.OfStatus(o.flow.Status.Problems)
 	if o.stats.Connected {
 		reported = o.state().Problems(o.stats.Stats)
 	}
@@ -98,7 +98,6 @@ func (o *observation) listProblems(status *v1alpha1.WorkPullingFlowStatus, ready
 	slices.SortStableFunc(others, func(a, b conditions.Condition) int { return a.Problem.Rank() - b.Problem.Rank() })
 	all := conditions.Problems(ready, others...)
 	status.Problems = all[:min(len(all), maxProblems)]
-	status.ConditionsHash = flowstate.HashConditions(status.Conditions, status.Problems)
 }
 
 // firstAllClear matches a new flow's first report that nothing is wrong.

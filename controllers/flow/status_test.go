@@ -686,7 +686,7 @@ func TestNewestDefaultStorageClassWins(t *testing.T) {
 func checkProblems(t *testing.T, status v1alpha1.WorkPullingFlowStatus) {
 	t.Helper()
 	var read []v1alpha1.Problem
-	for _, p := range flowstate.OfFlow(&status) {
+	for _, p := range flowstate.OfStatus(status.Problems) {
 		read = append(read, p.ToAPI())
 	}
 	if diff := cmp.Diff(status.Problems, read); diff != "" {

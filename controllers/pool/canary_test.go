@@ -242,7 +242,7 @@ func TestARolloutWithoutSurgeNamesItsJobs(t *testing.T) {
 	o.flows[0].stats.Stats = &protocolv1.FlowStats{Workers: []*protocolv1.BoundWorker{{PodUid: o.snapshot.Workers[0].UID, AwaitedJob: "film-7"}}}
 	status, _ := makeStatus(o, flowstate.Problem{})
 	namesJob := func(p flowstate.Problem) bool { return strings.Contains(p.Cause, `job "film-7"`) }
-	if !slices.ContainsFunc(flowstate.OfPool(&status), namesJob) {
+	if !slices.ContainsFunc(flowstate.OfStatus(status.Problems), namesJob) {
 		t.Errorf("problems: %+v", status.Problems)
 	}
 }

@@ -53,7 +53,7 @@ func TestAnEvictedWorkerThatIgnoresSIGTERMIsNamed(t *testing.T) {
 				state.exitingSince = o.observeExits(state.exitingSince)
 				o.failures.update(o)
 				status, _ := makeStatus(o, flowstate.Problem{})
-				problems := flowstate.OfPool(&status)
+				problems := flowstate.OfStatus(status.Problems)
 				if len(problems) != 1 || !strings.Contains(problems[0].Remedy, s.want) || problems[0].Severity != v1alpha1.SeverityWarning {
 					t.Errorf("after %s the problems are %+v, want a warning with %q", s.at, problems, s.want)
 				}

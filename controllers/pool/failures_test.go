@@ -70,7 +70,7 @@ func TestFailuresAreNamedUntilAfterRecovery(t *testing.T) {
 				if diff := cmp.Diff([]string{ready, disrupted, ""}, got); diff != "" {
 					t.Fatalf("reasons (-want +got):\n%s", diff)
 				}
-				problems := flowstate.OfPool(&o.pool.Status)
+				problems := flowstate.OfStatus(o.pool.Status.Problems)
 				if disrupted != "" && !strings.Contains(problems[len(problems)-1].Message(), tc.text) {
 					t.Errorf("problems are %v, want one with %q", problems, tc.text)
 				}

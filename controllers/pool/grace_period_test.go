@@ -34,7 +34,7 @@ func (s *site) wantProblems(reasons ...string) {
 	s.t.Helper()
 	var got []string
 	status := s.get("packers").Status
-	for _, p := range flowstate.OfPool(&status) {
+	for _, p := range flowstate.OfStatus(status.Problems) {
 		got = append(got, p.Reason)
 	}
 	if diff := cmp.Diff(reasons, got); diff != "" {

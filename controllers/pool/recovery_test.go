@@ -154,7 +154,7 @@ func (w *clusterWorld) wantServing(workers int) {
 
 func (w *clusterWorld) wantProblem(text string) {
 	w.t.Helper()
-	problems := flowstate.OfPool(&w.pool.Status)
+	problems := flowstate.OfStatus(w.pool.Status.Problems)
 	if !slices.ContainsFunc(problems, func(p flowstate.Problem) bool { return strings.Contains(p.Message(), text) }) {
 		w.t.Errorf("no problem says %q: %+v", text, problems)
 	}

@@ -117,7 +117,6 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	}
 	o.recordRollout(&status, t, growing)
 	conditions.SetProgress(&status.Conditions, o.pool.Generation, o.progress(t, ready, progressing, growing))
-	status.ConditionsHash = flowstate.HashConditions(status.Conditions, status.Problems)
 	return status, changed
 }
 

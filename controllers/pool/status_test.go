@@ -412,7 +412,7 @@ func TestOneMissingFlowIsAWarning(t *testing.T) {
 	o := observed(snapshotOf(1, make1("a")))
 	o.flows = append(o.flows, observedFlow{name: "mistyped"})
 	status, _ := makeStatus(o, flowstate.Problem{})
-	got := flowstate.OfPool(&status)
+	got := flowstate.OfStatus(status.Problems)
 	if len(got) != 1 || got[0].Reason != v1alpha1.ReasonFlowNotFound || got[0].Severity != v1alpha1.SeverityWarning {
 		t.Errorf("problems: %+v", got)
 	}

@@ -148,7 +148,9 @@ func TestNumbers(t *testing.T) {
 			Numbers{InFlight: 20, Desired: 2},
 		},
 		"a rollout keeps the slots of ordered keys": {
-			newStage().reported("orders", 100, draining(holding("packers", 3, 1, 1)), wanting(3, 100)).pool("packers", 1, orders), poolOf("packers"),
+			newStage().reported("orders", 100, draining(holding("packers", 3, 1, 1)), wanting(3, 100), func(s *flowstats.Snapshot) {
+				s.Stats.Jobs.Waits = []int64{waits.KeyBusy: 100}
+			}).pool("packers", 1, orders), poolOf("packers"),
 			Numbers{Backlog: 100, Deferred: 100, InFlight: 3, OldestAge: 7, Desired: 3},
 		},
 		"but none for jobs behind a dead letter": {

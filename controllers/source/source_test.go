@@ -260,7 +260,7 @@ func TestProblemsKeepTheirPartsAcrossAnOperatorRestart(t *testing.T) {
 	want := []flowstate.Problem{flowstate.New(v1alpha1.ReasonQueueNotFound, "a; b", "c; d"), flowstate.SettingNotApplied(report)}
 	for range 2 {
 		o.source.Status, _ = makeStatus(o, planFor(t, o, oldImage), flowstate.Problem{})
-		if diff := cmp.Diff(want, flowstate.OfSource(&o.source.Status)); diff != "" {
+		if diff := cmp.Diff(want, flowstate.OfStatus(o.source.Status.Problems)); diff != "" {
 			t.Errorf("reconnecting %v (-want +got):\n%s", o.reconnecting, diff)
 		}
 		o.stats = nil

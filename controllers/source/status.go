@@ -73,7 +73,6 @@ func makeStatus(o *observation, p plan, obstacle flowstate.Problem) (v1alpha1.Jo
 	conditions.SetProgress(&status.Conditions, o.source.Generation, o.progress(p, ready, applied, report))
 	status.Problems = conditions.Problems(ready,
 		warningIf(applied, metav1.ConditionFalse), warningIf(blocked, metav1.ConditionTrue), warningIf(setAside, metav1.ConditionTrue))
-	status.ConditionsHash = flowstate.HashConditions(status.Conditions, status.Problems)
 	// That nothing is wrong is worth an Event only after something was.
 	return status, slices.DeleteFunc(changed, func(t conditions.Transition) bool {
 		trouble, clears := clearedBy[t.Reason]

@@ -3874,12 +3874,6 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
-              conditionsHash:
-                description: conditionsHash identifies the conditions with which problems
-                  was written. It stops matching when an older operator changes them.
-                maxLength: 64
-                minLength: 1
-                type: string
               consumer:
                 description: consumer is the JetStream consumer that the source last
                   used, as <stream>/<consumer>. The source does not create it again

@@ -4093,12 +4093,6 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
-              conditionsHash:
-                description: conditionsHash identifies the conditions with which problems
-                  was written. It stops matching when an older operator changes them.
-                maxLength: 64
-                minLength: 1
-                type: string
               currentRevision:
                 description: currentRevision is the revision that the last finished
                   rollout ended on.

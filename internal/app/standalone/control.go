@@ -47,7 +47,6 @@ func (c *control) describe(w http.ResponseWriter, r *http.Request) {
 		if report.GetState() == runtimeconfig.StateStandby {
 			for _, problem := range flowstate.FlowOf("", planned.WorkPullingFlow).Problems(report) {
 				flow.Status.Conditions, flow.Status.Problems = notReady(problem)
-				flow.Status.ConditionsHash = flowstate.HashConditions(flow.Status.Conditions, flow.Status.Problems)
 			}
 		}
 		all.Flows = append(all.Flows, flow)
@@ -87,7 +86,6 @@ func (c *control) describePool(planned *poolPlan) v1alpha1.WorkerPool {
 		})
 		pool.Status.Problems = append(pool.Status.Problems, replaced.ToAPI())
 	}
-	pool.Status.ConditionsHash = flowstate.HashConditions(pool.Status.Conditions, pool.Status.Problems)
 	pool.Status.Replicas, pool.Status.Ready = pool.Spec.Replicas, &ready
 	return pool
 }

@@ -35,13 +35,13 @@ type Status struct {
 	// PoolFailures has the latest failure of each pool that is paused or has a broken worker, as the caller
 	// may read it. A pool's own status lacks the handler's text.
 	PoolFailures map[string]string `json:"poolFailures,omitempty"`
-	// WaitsFor says what the jobs wait for. Releases before 0.7.0 omit it.
+	// WaitsFor says what the jobs wait for.
 	WaitsFor string `json:"waitsFor,omitempty"`
-	// SuspendDispatch is the setting in force. It is nil from producers that lack it.
+	// SuspendDispatch is the setting in force. It is nil from a producer that has no such setting.
 	SuspendDispatch *bool `json:"suspendDispatch,omitempty"`
 	// IntakeClosed is set while a suspension or a deletion makes the flow refuse new jobs.
 	IntakeClosed bool `json:"intakeClosed,omitempty"`
-	// Problems is nil only from the release f4f183ce, which has the fields below instead.
+	// Problems has all that is wrong. The fields below repeat parts of it for programs that read the route.
 	Problems []flowstate.Problem `json:"problems"`
 
 	Failure          string `json:"failure,omitempty"`

@@ -7,5 +7,5 @@
 //
 // Invariants:
 //   - Every function is pure.
-//   - Only released.go reads a message, because earlier releases send nothing else.
+//   - No function parses a message.
 package flowstate

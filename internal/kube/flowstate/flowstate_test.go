@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -104,52 +103,10 @@ func TestAFullVolumeNamesWhatFillsIt(t *testing.T) {
 	}
 }
 
-func TestTheHashDecidesWhetherProblemsAreCurrent(t *testing.T) {
-	quota := New(v1alpha1.ReasonQuotaExceeded, "full", "raise it")
-	conditions := []metav1.Condition{{Type: "Ready", Status: "False", Reason: quota.Reason, Message: "other words"}}
-	recorded := []v1alpha1.Problem{quota.ToAPI()}
-	hash := HashConditions(conditions, recorded)
-	check := func(want Problem) {
-		t.Helper()
-		for kind, got := range map[string][]Problem{
-			"flow":   OfFlow(&v1alpha1.WorkPullingFlowStatus{Conditions: conditions, Problems: recorded, ConditionsHash: hash}),
-			"pool":   OfPool(&v1alpha1.WorkerPoolStatus{Conditions: conditions, Problems: recorded, ConditionsHash: hash}),
-			"source": OfSource(&v1alpha1.JobSourceStatus{Conditions: conditions, Problems: recorded, ConditionsHash: hash}),
-		} {
-			if diff := cmp.Diff([]Problem{want}, got); diff != "" {
-				t.Errorf("%s (-want +got):\n%s", kind, diff)
-			}
-		}
-	}
-	check(quota)
-	conditions[0].Message = "after a rollback"
-	check(New(quota.Reason, "after a rollback", ""))
-}
-
 func TestProblemsOfAStatus(t *testing.T) {
 	quota := New(v1alpha1.ReasonQuotaExceeded, "a; b", "c; d")
-	notReady := metav1.Condition{Type: "Ready", Status: "False", Reason: quota.Reason, Message: quota.Message()}
-	for name, tc := range map[string]struct {
-		ready    metav1.Condition
-		recorded []v1alpha1.Problem
-		want     []Problem
-	}{
-		"semicolons stay where they are": {notReady, []v1alpha1.Problem{quota.ToAPI()}, []Problem{quota}},
-		"a released operator":            {notReady, nil, []Problem{New(quota.Reason, "a; b; c", "d")}},
-		"left behind by a rollback":      {metav1.Condition{Type: "Ready", Status: "True"}, []v1alpha1.Problem{quota.ToAPI()}, nil},
-	} {
-		if diff := cmp.Diff(tc.want, OfPool(&v1alpha1.WorkerPoolStatus{Conditions: []metav1.Condition{tc.ready}, Problems: tc.recorded})); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", name, diff)
-		}
+	failing := Warning(v1alpha1.ReasonJobFailing, "it fails", "cancel it").about(Subject{Job: "j"})
+	if diff := cmp.Diff([]Problem{quota, failing}, OfStatus([]v1alpha1.Problem{quota.ToAPI(), failing.ToAPI()})); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
-}
-
-func FuzzReleasedMessageLosesNoText(f *testing.F) {
-	f.Add("exceeded quota; raise it")
-	f.Fuzz(func(t *testing.T, message string) {
-		got := ofReleasedMessage(v1alpha1.ReasonQuotaExceeded, message)
-		if got.Cause == "" || message != "" && got.Message() != message && got.Message()+"; " != message {
-			t.Errorf("%q became %+v", message, got)
-		}
-	})
 }

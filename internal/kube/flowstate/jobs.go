@@ -13,13 +13,19 @@ import (
 )
 
 // Startable returns how many of the jobs that no worker holds could start now or shortly. It leaves
-// out the jobs that are scheduled for later, and those that keys or limits hold back. A producer of
-// the first release reports no wanted slots, and its whole backlog counts.
+// out the jobs that are scheduled for later, and those that keys or limits hold back. A report
+// without job counts, as from an outdated producer, counts its whole backlog, so that pools keep their workers.
 func Startable(s *protocolv1.FlowStats) int64 {
 	if s.GetJobs() == nil {
 		return s.GetBacklogJobs()
 	}
 	return max(s.Jobs.WantedSlots-s.InFlight, 0)
+}
+
+// Waits returns the counts of a report's waiting jobs by reason.
+func Waits(s *protocolv1.FlowStats) (n waits.Counts) {
+	copy(n[:], s.GetJobs().GetWaits())
+	return n
 }
 
 // WaitsFor says in one clause for each reason what a report's jobs wait for.
@@ -39,9 +45,6 @@ func (f Flow) stall(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	remedy := "look at the waiting jobs with " + f.listJobs("", "unfinished")
-	if s.GetJobs().GetBlockedKeys() > 0 { // earlier producers report that as a stall
-		remedy = "see " + f.ListDeadLetters()
-	}
 	if paused := s.GetPausedRevisions(); len(paused) > 0 {
 		remedy += "; if a service that they need is down, repair it soon, because the pause saves their attempts only while no job succeeds" +
 			"; if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never" +
@@ -83,17 +86,17 @@ func (f Flow) failingJob(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	example := fmt.Sprintf("job %q has failed several attempts, and %s", s.GetFailingJob(), RetryOutlook(s))
-	if s.GetFailingJobReason() == "" {
-		return f.releasedFailingJob(s.GetFailingJob(), example)
-	}
 	failing, filter := "a job", ""
 	if task := s.GetFailingJobType(); task != "" {
 		failing = "task " + quote(task)
 		filter = " --type " + argument(task, "TASK")
 	}
-	reason := quote(fmt.Sprintf("%.*s", maxQuotedReason, s.GetFailingJobReason()))
+	failing += " fails"
+	if reason := s.GetFailingJobReason(); reason != "" {
+		failing += " with " + quote(fmt.Sprintf("%.*s", maxQuotedReason, reason))
+	}
 	retrying := Count(max(s.GetJobs().GetRetrying(), 1), "retrying job", "retrying jobs")
-	cause := fmt.Sprintf("%s fails with %s, and the flow has %s; %s", failing, reason, retrying, example)
+	cause := fmt.Sprintf("%s, and the flow has %s; %s", failing, retrying, example)
 	return Warning(v1alpha1.ReasonJobFailing, cause, f.retryOrCancel(filter)).about(Subject{Job: s.GetFailingJob()})
 }
 

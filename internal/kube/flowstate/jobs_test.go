@@ -24,7 +24,8 @@ func TestAFailingJobSaysHowLongItIsRetried(t *testing.T) {
 		{900_000, 0, " for about 10 days from now"},
 	} {
 		report := &protocolv1.FlowStats{FailingJob: "j", FailingJobRetrySeconds: c.seconds, Jobs: &protocolv1.JobCounts{FailingKeys: c.failingKeys}}
-		if got, want := (Flow{}).failingJob(report).Cause, `job "j" has failed several attempts, and is retried`+c.want; got != want {
+		want := `a job fails, and the flow has 1 retrying job; job "j" has failed several attempts, and is retried` + c.want
+		if got := (Flow{}).failingJob(report).Cause; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

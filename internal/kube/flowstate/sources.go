@@ -14,9 +14,6 @@ func (f Flow) sourceFailure(s *protocolv1.SourceStatus) Problem {
 		return Problem{}
 	}
 	p := New(s.GetReason(), s.GetCause(), s.GetRemedy())
-	if p.Cause == "" {
-		p = ofReleasedMessage(s.GetReason(), s.GetMessage())
-	}
 	if p.Remedy == "" && f.Namespace != "" {
 		p.Remedy = "see " + f.Command("kubectl describe jobsource "+s.GetName())
 	}

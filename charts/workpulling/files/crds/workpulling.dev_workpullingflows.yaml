@@ -4453,12 +4453,6 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
-              conditionsHash:
-                description: conditionsHash identifies the conditions with which problems
-                  was written. It stops matching when an older operator changes them.
-                maxLength: 64
-                minLength: 1
-                type: string
               deadLetters:
                 description: deadLetters is the number of jobs that exhausted their
                   attempts or were rejected. They stay until re-driven or dropped.
