@@ -118,9 +118,3 @@ type Auditor interface {
 	// ListAudit returns at most limit lines with a number above after, ascending.
 	ListAudit(ctx context.Context, after uint64, limit int) ([]AuditLine, error)
 }
-
-// Versioned is implemented by back-ends whose format can rise after Load.
-type Versioned interface {
-	// CurrentFormat returns what State.Format would be now. It does no I/O.
-	CurrentFormat() uint64
-}

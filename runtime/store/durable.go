@@ -47,14 +47,6 @@ func (a *Adapter) Continue(former queue.WorkQueue) {
 	}
 }
 
-// CurrentFormat implements queue.Versioned.
-func (a *Adapter) CurrentFormat() uint64 {
-	if q, err := as[queue.Versioned](a); err == nil {
-		return q.CurrentFormat()
-	}
-	return 0
-}
-
 // UnusedBytes returns the free space within the files of a Local queue.
 func (a *Adapter) UnusedBytes() (int64, error) {
 	q, err := as[interface{ UnusedBytes() int64 }](a)

@@ -53,14 +53,13 @@ func TestOnlyARestoredFlowAdoptsItsQueue(t *testing.T) {
 	})
 }
 
-func TestLargestPayloadRunsAndRaisesTheReportedFormat(t *testing.T) {
+func TestLargestPayloadRuns(t *testing.T) {
 	testkit.Long(t)
 	testkit.LongUnderRace(t)
 	t.Parallel()
 	onDurableQueues(t, func(t *testing.T, p *pod) {
 		p.document.PayloadMaxBytes = protocol.MaxPayloadBytes
 		p.start()
-		p.until("the limit alone raises nothing", func() bool { return p.operator.stats().GetQueueFormat() == 2 })
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+p.options.IntakeAddress+"/v1/flows/orders/jobs",
 			strings.NewReader(strings.Repeat("x", protocol.MaxPayloadBytes)))
 		must(t, err)
@@ -70,9 +69,9 @@ func TestLargestPayloadRunsAndRaisesTheReportedFormat(t *testing.T) {
 			t.Fatalf("%d %s", status, body)
 		}
 		p.work()
-		p.until("the job ran and the format is raised", func() bool {
+		p.until("the job ran and the format is reported", func() bool {
 			s := p.operator.stats()
-			return s.GetConfirmedTotal() == 1 && s.GetQueueFormat() == 3
+			return s.GetConfirmedTotal() == 1 && s.GetQueueFormat() == 5
 		})
 	})
 }

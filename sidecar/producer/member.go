@@ -455,6 +455,5 @@ func (m *member) stats(ctx context.Context) (endpoint.ProducerStats, error) {
 	}
 	stats.WantedSlots = m.sources.wantedSlots(stats, m.queue.currentTally())
 	stats.WantedSlots += min(m.schedules().Report().WantedSlots, max(stats.SlotLimit-stats.WantedSlots, 0))
-	stats.QueueFormat = max(stats.QueueFormat, m.queue.CurrentFormat())
 	return stats, err
 }

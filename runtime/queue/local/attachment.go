@@ -9,7 +9,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// attachment is a value that is kept beside the entries, in buckets that the first release ignores.
+// attachment is a value that is kept beside the entries, in a bucket for each kind.
 // A nil value removes it. Values are replaced and never changed, so readers may share them.
 type attachment struct {
 	attachmentKey

@@ -78,25 +78,21 @@ var everyFeature = queue.Batch{
 	Cancels:     []queue.Cancel{{JobRef: refOf(4), Final: true}, {JobRef: refOf(5)}},
 }
 
-func TestOnlyJobFeaturesRaiseTheFormat(t *testing.T) {
-	for name, b := range map[string]queue.Batch{
-		"options":    {Cursor: 4, Stores: everyFeature.Stores},
-		"checkpoint": {Checkpoints: everyFeature.Checkpoints},
-		"result":     {Confirms: everyFeature.Confirms, Results: everyFeature.Results},
-		"callback":   {Confirms: everyFeature.Confirms, Callbacks: true},
-		"cancel":     {Cancels: []queue.Cancel{{JobRef: refOf(1)}}},
-	} {
-		dir := t.TempDir()
-		q, epoch := failedJobs(t, dir)
-		before := q.CurrentFormat()
-		apply(t, q, epoch, b)
-		if after := open(t, readFileSet(dir).write(t)).CurrentFormat(); before != local.Format || after != local.FormatJobFeatures {
-			t.Errorf("%s: the format was %d, and is %d after a crash", name, before, after)
-		}
+func TestAnOlderFormatIsRaisedBeforeTheJournalIsWritten(t *testing.T) {
+	for format := uint64(2); format < local.Format; format++ {
+		dir := filled(t)
+		edit(t, dir, func(tx *bolt.Tx) error { return local.SetFormat(tx, format) })
+		open(t, dir)
+		edit(t, readFileSet(dir).write(t), func(tx *bolt.Tx) error {
+			if got := local.StoredFormat(tx); got != local.Format {
+				t.Errorf("format %d became %d, want %d", format, got, local.Format)
+			}
+			return nil
+		})
 	}
 }
 
-func TestSubmittersFollowTheirJobsThroughTheTree(t *testing.T) {
+func TestSubmittersInBlocksFollowTheirJobs(t *testing.T) {
 	const jobs = 300
 	random, dir := rand.New(rand.NewPCG(seeds.New(t), 4)), t.TempDir()
 	q := hastyQueue(t, dir, 50)
@@ -108,10 +104,19 @@ func TestSubmittersFollowTheirJobsThroughTheTree(t *testing.T) {
 		want[i], stores.Stores = store.Submitter, append(stores.Stores, store)
 	}
 	apply(t, q, epoch, stores)
+	must(t, q.Close())
+	edit(t, dir, local.MakeFormat2)
+	q = hastyQueue(t, dir, 50)
+	_, _, epoch = load(t, q)
 	for chunk := range slices.Chunk(random.Perm(jobs), 100) {
 		var b queue.Batch
 		for _, i := range chunk {
 			want[i], b.Confirms = "", append(b.Confirms, refOf(int64(i+1)))
+		}
+		for i := range want {
+			if want[i] != "" && random.IntN(4) == 0 { // which moves the submitter into the entry
+				b.Attempts = append(b.Attempts, queue.AttemptRecord{JobRef: refOf(int64(i + 1)), Attempts: 1})
+			}
 		}
 		apply(t, q, epoch, b)
 		must(t, local.Drain(q))
@@ -125,7 +130,7 @@ func TestSubmittersFollowTheirJobsThroughTheTree(t *testing.T) {
 	edit(t, dir, local.Check)
 }
 
-func TestWhatTheFirstReleaseLeavesBehindIsIgnoredAndRemoved(t *testing.T) {
+func TestWhatTheFirstReleaseLeavesBehindIsIgnored(t *testing.T) {
 	dir := t.TempDir()
 	q, epoch := failedJobs(t, dir)
 	apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{refOf(3), refOf(4)}})
@@ -135,6 +140,7 @@ func TestWhatTheFirstReleaseLeavesBehindIsIgnoredAndRemoved(t *testing.T) {
 	q, _ = failedJobs(t, other)
 	must(t, q.Close())
 	edit(t, other, func(tx *bolt.Tx) error {
+		must(t, local.MakeFormat2(tx))
 		for _, name := range []string{"details", "history"} {
 			must(t, tx.Bucket([]byte(name)).ForEach(func(key, value []byte) error {
 				kept[name] = append(kept[name], [2][]byte{bytes.Clone(key), bytes.Clone(value)})
@@ -150,6 +156,7 @@ func TestWhatTheFirstReleaseLeavesBehindIsIgnoredAndRemoved(t *testing.T) {
 	}
 	// That release has run job 2 again, forgotten job 3 and confirmed job 4, and removed no attachment.
 	edit(t, dir, func(tx *bolt.Tx) error {
+		must(t, local.MakeFormat2(tx))
 		for name, records := range kept {
 			for _, record := range records {
 				must(t, tx.Bucket([]byte(name)).Put(record[0], record[1]))
@@ -176,8 +183,6 @@ func TestWhatTheFirstReleaseLeavesBehindIsIgnoredAndRemoved(t *testing.T) {
 	if diff := cmp.Diff([]seen{{"ann", tomorrow, 1}, {Submitter: "ann", Attempts: 1}, {}, {Attempts: 1}}, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	must(t, q.Close())
-	edit(t, dir, local.Check)
 }
 
 // everything is the content of a snapshot.
@@ -250,8 +255,11 @@ func TestJobFeaturesSurviveACrashInEveryReader(t *testing.T) {
 
 func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 	dir := t.TempDir()
-	q, epoch := failedJobs(t, dir)
-	must(t, local.Drain(q))
+	q, _ := failedJobs(t, dir)
+	must(t, q.Close())
+	edit(t, dir, local.MakeFormat2)
+	q = open(t, dir)
+	_, _, epoch := load(t, q)
 	apply(t, q, epoch, everyFeature)
 	must(t, q.Close())
 	sound := readFileSet(dir)

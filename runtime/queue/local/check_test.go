@@ -65,13 +65,34 @@ func (t *table) check() error {
 	}); err != nil {
 		return err
 	}
-	for _, k := range sweptKinds {
-		if stale, _ := t.staleAttachments(k, 1); len(stale) > 0 {
-			return fmt.Errorf("%s holds %v of ended jobs", attachmentBuckets[k], stale)
-		}
+	if err := t.checkAttachments(); err != nil {
+		return err
 	}
 	if entries != 0 || jobs != 0 || aging != 0 {
 		return fmt.Errorf("more entries than ids: %d, than jobs: %d, than windows: %d", entries, jobs, aging)
+	}
+	return nil
+}
+
+// checkAttachments looks for the history and the details of jobs that have ended.
+func (t *table) checkAttachments() error {
+	ended := func(k kind, seq int64) bool {
+		e, ok, err := t.entry(seqKey(seq))
+		return err == nil && !k.lastsFor(&row{Entry: e, deleted: !ok})
+	}
+	for seq := t.nextAttachment(kindHistory, 1); seq > 0; seq = t.nextAttachment(kindHistory, seq+1) {
+		if ended(kindHistory, seq) {
+			return fmt.Errorf("the history of job %d is left", seq)
+		}
+	}
+	for number := t.nextAttachment(kindDetails, 1); number > 0; number = t.nextAttachment(kindDetails, number+1) {
+		value, _ := t.attachment(kindDetails.key(number)) // a damaged block counts as empty
+		for i, slot := range decodeSlots(value) {
+			seq := (number-1)*blockJobs + int64(i)
+			if slot.details != nil && ended(kindDetails, seq) {
+				return fmt.Errorf("the details of job %d are left", seq)
+			}
+		}
 	}
 	return nil
 }

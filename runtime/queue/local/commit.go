@@ -100,7 +100,7 @@ func (q *Queue) newDraft() (d *draft, done func()) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	own := newMemtable(q.active.state)
-	d = &draft{own: own, format: q.format.Load(), space: q.space, room: q.room()}
+	d = &draft{own: own, space: q.space, room: q.room()}
 	d.state, d.changes.rows = own.state, q.rowBuffer[:0]
 	d.memtables = append([]*memtable{own}, q.memtables()...)
 	var tx *bolt.Tx
@@ -162,9 +162,6 @@ func (q *Queue) room() int64 {
 
 // persist appends changes to the journal and, once they are synced, to the active memtable.
 func (q *Queue) persist(c *changes) error {
-	if err := q.raiseFormatFor(c); err != nil {
-		return err
-	}
 	q.recordBuffer = appendChanges(newRecord(q.recordBuffer), c)
 	if !q.journal.fitsEmptyHalf(q.recordBuffer) {
 		return q.writeThrough(c)

@@ -19,10 +19,8 @@
 //     journal. Undecodable or inconsistent data is queue.ErrConflict. A truncated file is not
 //     opened.
 //   - Open checks every page in use, and compares the free list with them, before it writes anything.
-//   - Below FormatJobFeatures the first release can read both files. Newer data is kept in
-//     attachments and in a journal row that it skips. Metadata raises no format, and has a journal
-//     row that the second release skips too.
-//   - Open leaves files untouched if they have a newer format, belong to another flow or do not
+//   - Every commit of the tree leaves it in Format. Open makes one if the format is older.
+//   - Open leaves files untouched if they have an unknown format, belong to another flow or do not
 //     match each other. One process at a time holds the directory.
 //   - On a full disk, storing a job fails with a retriable error until there is space on the disk
 //     or in the file. Writes that store nothing succeed (B-022), because the journal is

@@ -21,7 +21,6 @@ type draft struct {
 	changes
 	own      *memtable // the view's first memtable; it receives rows only if the draft is shared by several operations
 	shared   bool
-	format   uint64
 	space    *space
 	room     int64 // allocated bytes of the tree that the changes may still use
 	changed  bool
@@ -65,9 +64,6 @@ func (d *draft) apply(c *ledger.Change, job []byte) {
 	r := row{Entry: c.After, fresh: c.New()}
 	if r.Reason != c.Before.Reason {
 		r.Reason = d.fitText(r.Reason)
-	}
-	if !c.New() && r.Details != c.Before.Details && !d.allocateBackOff(c) {
-		r.Details = c.Before.Details
 	}
 	if c.New() && !r.Settled() {
 		r.job = job
@@ -298,21 +294,6 @@ func (d *draft) fitText(text string) string {
 		d.spend(int64(len(text)))
 	}
 	return text
-}
-
-// allocateBackOff allocates space for a job's first back-off, and returns false if there is none.
-// Below FormatJobFeatures a back-off repeats the submitter, and a job can run without it.
-func (d *draft) allocateBackOff(c *ledger.Change) bool {
-	before, after := c.Before.Details.Value(), c.After.Details.Value()
-	if d.extended || d.format >= FormatJobFeatures || !before.Schedule.NotBefore.IsZero() || after.Schedule.NotBefore.IsZero() {
-		return true
-	}
-	cost := 2 * int64(16+len(after.Submitter))
-	if d.ensureRoom(cost-reserveText) != nil && d.nearlyExhausted() {
-		return false
-	}
-	d.spend(cost)
-	return true
 }
 
 // nearlyExhausted reports that the rest of the reserve is needed for ending jobs.

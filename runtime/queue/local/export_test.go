@@ -101,11 +101,39 @@ func AddBrokenWorker(tx *bolt.Tx) error {
 	return tx.Bucket(bucketWorkers).Put(key, seal(keySecret, nil))
 }
 
-// MakeOld makes the file one of the first build, which knew neither journal nor secret nor workers.
-func MakeOld(tx *bolt.Tx) error {
-	meta := tx.Bucket(bucketMeta)
-	return errors.Join(SetFormat(tx, oldestFormat), meta.Delete(keyJournal), meta.Delete(keySecret), tx.DeleteBucket(bucketWorkers))
+// MakeFormat2 moves the details of the stored jobs into blocks, where the releases up to 0.7 kept those
+// of plain jobs.
+func MakeFormat2(tx *bolt.Tx) error {
+	t, err := openTable(tx)
+	if err != nil {
+		return err
+	}
+	var entries []ledger.Entry
+	if err := t.rows.ForEach(func(key, record []byte) error {
+		e, err := decodeEntry(key, record)
+		entries = append(entries, e)
+		return err
+	}); err != nil {
+		return err
+	}
+	blocks := map[int64][]detailsSlot{}
+	for _, e := range entries {
+		number, i := blockOf(e.StoreSeq)
+		if blocks[number] == nil {
+			blocks[number] = make([]detailsSlot, blockJobs)
+		}
+		blocks[number][i] = slotOf(&e)
+		e.Details = nil
+		t.put(t.rows, seqKey(e.StoreSeq), encodeEntry(e))
+	}
+	for number, slots := range blocks {
+		t.putAttachment(attachment{kindDetails.key(number), encodeSlots(slots)})
+	}
+	return errors.Join(t.failure, SetFormat(tx, oldestFormat))
 }
+
+// StoredFormat returns the format that the file names.
+func StoredFormat(tx *bolt.Tx) int64 { return keySeq(tx.Bucket(bucketMeta).Get(keyFormat)) }
 
 // JournalName is the journal in the directory.
 const JournalName = journalName

@@ -10,9 +10,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// extensionRef names the last row of a group, whose job bytes hold all that the first release does not
-// know. The row says that a job which cannot exist is forgotten, so that release skips it, and yet the
-// group's checksum and sync cover it.
+// extensionRef names the last row of a group, whose job bytes hold the details, counters and
+// attachments. The row says that a job which cannot exist is forgotten.
 var extensionRef = queue.JobRef{MessageID: "\x00", StoreSeq: math.MaxInt64}
 
 func (c *changes) needsExtension() bool {

@@ -16,15 +16,15 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// openFile opens the tree. It creates the tree and the journal for a new queue, and the journal for
-// a queue of format 1. The caller holds the directory's lock.
+// openFile opens the tree. It creates the tree and the journal for a new queue. The caller holds the
+// directory's lock.
 func openFile(ctx context.Context, path string, options Options, makeJournal func() (journalLayout, error)) (*bolt.DB, error) {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && info.Size() == 0: // create never leaves one behind
 		return nil, fmt.Errorf("%w: damaged queue.db: it is empty", queue.ErrConflict)
 	case errors.Is(err, os.ErrNotExist):
-		if err := checkJournalUnused(options.Dir, fileName+" is missing"); err != nil {
+		if err := checkJournalUnused(options.Dir); err != nil {
 			return nil, err
 		}
 		if err := create(path, options.FlowUID, makeJournal); err != nil {
@@ -33,14 +33,10 @@ func openFile(ctx context.Context, path string, options Options, makeJournal fun
 	case err != nil:
 		return nil, err
 	}
-	format, err := verifyFile(ctx, path, options)
-	if err != nil {
+	if err := verifyFile(ctx, path, options); err != nil {
 		return nil, err
 	}
-	if format >= Format {
-		return openTree(ctx, path)
-	}
-	return openAndUpgrade(ctx, path, makeJournal)
+	return openTree(ctx, path)
 }
 
 // create makes the journal and then an empty tree. The tree is renamed into place, so a crash
@@ -67,22 +63,21 @@ func create(path, flow string, makeJournal func() (journalLayout, error)) error 
 	return syncDir(filepath.Dir(path))
 }
 
-// verifyFile checks, read-only, that the tree is safe to open, and returns its format.
-func verifyFile(ctx context.Context, path string, options Options) (format uint64, err error) {
+// verifyFile checks, read-only, that the tree is safe to open.
+func verifyFile(ctx context.Context, path string, options Options) error {
 	db, err := openBolt(path, bolt.Options{ReadOnly: true})
 	if err != nil {
-		return 0, err
+		return err
 	}
 	err = catchCorruption(func() error {
-		return db.View(func(tx *bolt.Tx) (err error) {
+		return db.View(func(tx *bolt.Tx) error {
 			if err := verifyPages(ctx, tx, path); err != nil {
 				return err
 			}
-			format, err = checkFiles(tx, options)
-			return err
+			return checkFiles(tx, options)
 		})
 	})
-	return format, errors.Join(err, db.Close())
+	return errors.Join(err, db.Close())
 }
 
 // openBolt opens the file with this package's settings. bbolt trusts the free list, or rebuilds it

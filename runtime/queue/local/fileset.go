@@ -13,37 +13,30 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// checkFiles returns the format of a tree if the tree, its journal and the caller's flow belong
-// together. It writes nothing.
-func checkFiles(tx *bolt.Tx, options Options) (uint64, error) {
-	format, err := checkFormat(tx)
-	if err != nil {
-		return 0, err
+// checkFiles verifies that the tree, its journal and the caller's flow belong together. It writes nothing.
+func checkFiles(tx *bolt.Tx, options Options) error {
+	if err := checkFormat(tx); err != nil {
+		return err
 	}
 	t, err := openTable(tx)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	latest := t.state
-	if format == oldestFormat {
-		err = checkJournalUnused(options.Dir, fileName+" is from before the journal was made")
-	} else {
-		latest, err = checkJournalOf(t, options.Dir)
-	}
+	latest, err := checkJournalOf(t, options.Dir)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	flow, err := t.flowName()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	id := string(t.meta.Get(keyFlow))
 	if id != options.FlowUID || !flow.IsZero() && !options.Flow.IsZero() && flow != options.Flow {
-		return 0, fmt.Errorf("%w: %w", ErrOtherFlow, &queue.ForeignError{
+		return fmt.Errorf("%w: %w", ErrOtherFlow, &queue.ForeignError{
 			Summary: queue.Summary{QueueID: id, Jobs: latest.stored, DeadLetters: latest.dead}, Flow: flow,
 		})
 	}
-	return format, nil
+	return nil
 }
 
 func mismatchedFiles(cause string) error {
@@ -61,7 +54,7 @@ func withRemedy(err error, dir string) error {
 
 // checkJournalUnused refuses a journal that holds anything, before a new one would replace it. A
 // crash during creation leaves only zeros.
-func checkJournalUnused(dir, cause string) error {
+func checkJournalUnused(dir string) error {
 	file, err := os.Open(filepath.Join(dir, journalName))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -77,7 +70,7 @@ func checkJournalUnused(dir, cause string) error {
 		case err != nil:
 			return err
 		case b != 0:
-			return mismatchedFiles(cause + ", but " + journalName + " holds data")
+			return mismatchedFiles(fileName + " is missing, but " + journalName + " holds data")
 		}
 	}
 }

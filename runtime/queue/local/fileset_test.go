@@ -64,19 +64,16 @@ func fileHistory(t *testing.T, sizes ...int) []fileSet {
 
 func TestMismatchedFilesAreRefusedUntouched(t *testing.T) {
 	own, other := fileHistory(t, 1, 1, 1, 1), fileHistory(t, 1, 1<<20, 1)
-	old := own[2].write(t)
-	edit(t, old, local.MakeOld)
 	for name, set := range map[string]fileSet{
-		"no tree":                                {nil, own[1].journal},
-		"no journal":                             {own[1].tree, nil},
-		"erased journal":                         {own[1].tree, own[0].journal},
-		"journal of another queue":               {own[1].tree, other[1].journal},
-		"unused tree of another queue":           {other[0].tree, own[1].journal},
-		"older journal":                          {own[3].tree, own[1].journal},
-		"tree one generation too old":            {own[2].tree, own[4].journal},
-		"much older tree":                        {own[1].tree, own[4].journal},
-		"tree from before a large job":           {other[1].tree, other[3].journal},
-		"tree of format 1 beside a used journal": readFileSet(old),
+		"no tree":                      {nil, own[1].journal},
+		"no journal":                   {own[1].tree, nil},
+		"erased journal":               {own[1].tree, own[0].journal},
+		"journal of another queue":     {own[1].tree, other[1].journal},
+		"unused tree of another queue": {other[0].tree, own[1].journal},
+		"older journal":                {own[3].tree, own[1].journal},
+		"tree one generation too old":  {own[2].tree, own[4].journal},
+		"much older tree":              {own[1].tree, own[4].journal},
+		"tree from before a large job": {other[1].tree, other[3].journal},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := set.write(t)

@@ -189,8 +189,8 @@ func (q *Queue) transact(write func(*table) error) (bytes int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if q.swept {
-		t.markSwept()
+	if t.format < Format {
+		t.put(t.meta, keyFormat, seqKey(Format))
 	}
 	if err := write(t); err != nil {
 		return 0, err

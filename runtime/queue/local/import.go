@@ -99,17 +99,14 @@ func (q *Queue) replaceTree(ctx context.Context, staged *stagedTree) error {
 	q.db, staged.db = staged.db, q.db
 	q.space, staged.space = staged.space, q.space
 	q.active = newMemtable(staged.state)
-	q.swept = true
-	q.format.Store(staged.format)
 	return syncDir(dir)
 }
 
 // stagedTree is the tree that an import builds.
 type stagedTree struct {
-	db     *bolt.DB
-	space  *space
-	state  state
-	format uint64
+	db    *bolt.DB
+	space *space
+	state state
 }
 
 // close ignores errors, because the file has no name any more.
@@ -154,14 +151,10 @@ func (st *stagedTree) fill(ctx context.Context, s queue.Snapshot) error {
 	}
 	st.state = state{cursor: s.Cursor, stored: totals.Stored, dead: totals.Dead}
 	st.state.callbacks.last = s.LastCallback
-	extended, err := ledger.ImportOutcomes(ctx, s, st.writeResults, st.writeCallbacks)
-	if err != nil {
+	if err := ledger.ImportOutcomes(ctx, s, st.writeResults, st.writeCallbacks); err != nil {
 		return err
 	}
 	if err := st.update(func(t *table) error {
-		if extended {
-			t.raiseFormat(FormatJobFeatures)
-		}
 		return t.writeState(&memtable{audit: s.Audit, state: st.state})
 	}); err != nil {
 		return err
@@ -178,12 +171,6 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 		refs := make([]queue.JobRef, len(batch))
 		for i, imported := range batch {
 			refs[i] = imported.JobRef
-			if imported.Extended && t.format < FormatJobFeatures {
-				t.raiseFormat(FormatJobFeatures)
-			}
-			if imported.Placed() && t.format < FormatKeyPlaces {
-				t.raiseFormat(FormatKeyPlaces)
-			}
 			r := row{Entry: imported.Entry, fresh: true}
 			if len(imported.Job.Payload) > 0 {
 				r.job = encodeJob(imported.Job)
@@ -194,7 +181,6 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 			t.addAttachment(attachment{kindCheckpoint.key(r.StoreSeq), imported.Job.Checkpoint})
 			t.addAttachment(attachment{kindHistory.key(r.StoreSeq), ledger.AppendHistory(nil, imported.History)})
 		}
-		t.flushDetails()
 		return ids.add(refs)
 	})
 }
@@ -255,10 +241,9 @@ func (st *stagedTree) writeIDs(ctx context.Context, ids *idSorter) (err error) {
 }
 
 // copyMeta gives the staged tree the identity, secret and journal position of the current one. It
-// keeps its own format, which depends on the imported jobs.
+// keeps its own format.
 func (st *stagedTree) copyMeta(current *bolt.Tx) error {
 	return st.update(func(t *table) error {
-		st.format = t.format
 		err := current.Bucket(bucketMeta).ForEach(func(key, value []byte) error {
 			if bytes.Equal(key, keyFormat) {
 				return nil
@@ -266,7 +251,6 @@ func (st *stagedTree) copyMeta(current *bolt.Tx) error {
 			return t.meta.Put(key, value)
 		})
 		t.put(t.meta, keyState, encodeState(keyState, st.state))
-		t.markSwept()
 		return err
 	})
 }

@@ -22,7 +22,7 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	}
 	var deadKeys []queue.DeadKey
 	err := q.visitAll(ctx, visit)
-	if err == nil && q.format.Load() >= FormatJobFeatures {
+	if err == nil {
 		deadKeys, err = readView(ctx, q, (*view).deadKeys)
 	}
 	if err == nil && q.guard != nil {
@@ -120,7 +120,8 @@ func (q *Queue) takeOwnership(ctx context.Context, owner string) (queue.State, q
 		var refused error
 		a.err = q.update(func(d *draft) {
 			if a.state, refused = d.issueEpoch(owner, q.random); refused == nil {
-				a.epoch, a.state.Format = d.state.epoch, q.format.Load()
+				a.epoch = d.state.epoch
+				a.state.Format = Format
 			}
 		})
 		if a.err == nil && a.epoch == 1 {

@@ -33,18 +33,11 @@ var (
 )
 
 const (
-	// Format is the version of the data that this build writes by default. A build refuses a format
-	// that it does not know with queue.ErrUnsupportedFormat and leaves the data as they are.
-	Format = 2
-	// FormatLargePayloads is the format of a queue that has stored a payload above
-	// protocol.BasePayloadBytes.
-	FormatLargePayloads = 3
-	// FormatJobFeatures is the format of a queue that has stored a job with options, a cancellation, a
-	// checkpoint, a result or a callback.
-	FormatJobFeatures = 4
-	// FormatKeyPlaces is the format of a queue that has stored a job with a protocol.Schedule.Place, and
-	// the newest that this build reads.
-	FormatKeyPlaces = 5
+	// Format is the version of the data that this build writes. It reads every format from oldestFormat
+	// on. It refuses any other with queue.ErrUnsupportedFormat, and leaves the data as they are.
+	Format = 5
+	// oldestFormat is that of the first release.
+	oldestFormat = 2
 
 	// DefaultLockWait is how long Open waits for the directory where Options.LockWait is zero.
 	DefaultLockWait = 10 * time.Second
@@ -100,7 +93,6 @@ type Queue struct {
 	random io.Reader
 	guard  queue.PositionGuard
 	window atomic.Int64
-	format atomic.Uint64
 
 	committer               *groupcommit.Committer[operationBody] // held during a Load
 	journal                 *journal                              // this field and the rest of the block are guarded by the committer
@@ -112,7 +104,6 @@ type Queue struct {
 	bytesPerID, bytesPerRow int64    // estimated page bytes written per change; owned by the flush
 	repacker                repacker // owned by the flush
 	peakNeeded              int64    // the highest neededBytes since the reclaimer's last check
-	swept                   bool     // the tree holds no attachment of an ended job
 	treeInDoubt             bool     // a writeThrough failed, but may be visible in the tree
 
 	mu     sync.RWMutex // guards the memtables; adding to the active one also requires the committer
@@ -136,7 +127,6 @@ var _ interface {
 	queue.Deduplicating
 	queue.OrphanKeeper
 	queue.Auditor
-	queue.Versioned
 	queue.Roomy
 	queue.Inspector
 	queue.ResultKeeper
@@ -199,12 +189,12 @@ func (q *Queue) open(ctx context.Context, options Options) (err error) {
 func (q *Queue) recover(path string, flow queue.FlowName) error {
 	var layout journalLayout
 	var mark journalMark
-	var named bool
+	var named, outdated bool
 	if err := q.db.View(func(tx *bolt.Tx) error {
 		t, err := openTable(tx)
 		if err == nil {
 			q.active = newMemtable(t.state)
-			q.format.Store(t.format)
+			outdated = t.format < Format
 			named = t.meta.Get(keyName) != nil
 			layout, mark, err = t.journal()
 		}
@@ -227,13 +217,18 @@ func (q *Queue) recover(path string, flow queue.FlowName) error {
 		return err
 	}
 	q.space.growBestEffort(reserve(q.active.state) - q.room())
-	if err := q.sweep(); err != nil {
-		return fmt.Errorf("removing what an earlier release left behind: %w", err)
-	}
-	if !named && !flow.IsZero() {
-		// On a full volume this is left to the next Open, so that the queue can still drain.
-		if _, err := q.transact(func(t *table) error { return t.putFlowName(flow) }); err != nil && !outOfSpace(err) {
-			return fmt.Errorf("recording the flow's name: %w", err)
+	needsName := !named && !flow.IsZero()
+	if outdated || needsName {
+		// The commit raises the format before the journal takes anything that earlier releases would
+		// misread. On a full volume it is left for later, so that the queue can still drain.
+		_, err := q.transact(func(t *table) error {
+			if needsName {
+				return t.putFlowName(flow)
+			}
+			return t.failure
+		})
+		if err != nil && !outOfSpace(err) {
+			return fmt.Errorf("recording the format and the flow's name: %w", err)
 		}
 	}
 	if q.frozen != nil {

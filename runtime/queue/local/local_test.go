@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"slices"
 	"testing"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/flowtest"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -188,7 +186,12 @@ func TestOpenRefuses(t *testing.T) {
 	}{
 		{"another flow's volume", "uid-2", func(*testing.T, string) {}, local.ErrOtherFlow},
 		{"a newer format", "uid-1", func(t *testing.T, path string) {
-			edit(t, filepath.Dir(path), func(tx *bolt.Tx) error { return local.SetFormat(tx, local.FormatKeyPlaces+1) })
+			edit(t, filepath.Dir(path), func(tx *bolt.Tx) error { return local.SetFormat(tx, local.Format+1) })
+		}, queue.ErrUnsupportedFormat},
+		{"format 1", "uid-1", func(t *testing.T, path string) {
+			edit(t, filepath.Dir(path), func(tx *bolt.Tx) error {
+				return errors.Join(local.SetFormat(tx, 1), tx.DeleteBucket([]byte("workers")))
+			})
 		}, queue.ErrUnsupportedFormat},
 		{"a file that lacks its last page", "uid-1", func(t *testing.T, path string) { resize(t, path, used(t, path)-1) }, queue.ErrConflict},
 		{"a file that was cut off", "uid-1", func(t *testing.T, path string) { resize(t, path, used(t, path)/2) }, queue.ErrConflict},
@@ -317,31 +320,6 @@ func TestDamagedJob(t *testing.T) {
 				t.Errorf("the other job: %+v, error %v", jobs, err)
 			}
 		})
-	}
-}
-
-// Data of the first build, which knew neither journal nor secret nor workers, get them all.
-func TestDataOfTheFirstBuild(t *testing.T) {
-	dir := filled(t)
-	edit(t, dir, local.MakeOld)
-	if err := os.Remove(filepath.Join(dir, local.JournalName)); err != nil {
-		t.Fatal(err)
-	}
-	q := open(t, dir)
-	rows, state, epoch := load(t, q)
-	if len(rows) != 3 || state.Secret == (queue.Secret{}) || len(state.Workers) != 0 {
-		t.Fatalf("rows %v, state %+v", rows, state)
-	}
-	workers := []protocol.Incarnation{{PodUID: "pod", BootNonce: "boot"}}
-	if _, err := q.Apply(t.Context(), epoch, queue.Batch{Workers: workers}); err != nil {
-		t.Fatal(err)
-	}
-	if err := q.Close(); err != nil {
-		t.Fatal(err)
-	}
-	_, again, _ := load(t, open(t, dir))
-	if again.Secret != state.Secret || !slices.Equal(again.Workers, workers) {
-		t.Errorf("another secret or other workers after a restart: %+v", again)
 	}
 }
 

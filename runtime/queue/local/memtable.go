@@ -80,8 +80,7 @@ func (m *memtable) isNewest(r *row) bool {
 }
 
 // pendingChanges returns the ids, rows and attachments to flush. The ids are sorted separately, so
-// that each page of their index is written once, however many transactions the flush takes. They
-// come first, because the first release does not index a row that it finds in the tree.
+// that each page of their index is written once, however many transactions the flush takes.
 func (m *memtable) pendingChanges() flushBatch {
 	p := flushBatch{rows: m.rows.sorted(), attachments: m.sortedAttachments()}
 	p.ids = make([]*row, 0, len(p.rows))
@@ -110,7 +109,6 @@ type changes struct {
 
 	attachments []attachment
 	metadata    []attachment // apart from the others, because it has its own row in the journal
-	extended    bool         // they need FormatJobFeatures
 }
 
 // add puts the changes into the memtable.
@@ -148,7 +146,7 @@ const (
 	rowJob
 )
 
-// appendChanges encodes a group for the journal (format 2). Fields are encoded as in the tree, and
+// appendChanges encodes a group for the journal. Fields are encoded as in the tree, and
 // each list starts with its count.
 func appendChanges(b []byte, c *changes) []byte {
 	c = c.withMetadataRow()

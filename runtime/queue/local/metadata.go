@@ -46,7 +46,7 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 			return err
 		}
 		d.metadata = append(d.metadata, metadata...)
-		d.changed, d.extended = d.changed || len(metadata) > 0, d.extended || len(callbacks) > 0
+		d.changed = d.changed || len(metadata) > 0
 		return nil
 	})
 	if !outOfSpace(err) || errors.Is(err, queue.ErrFull) {

@@ -11,8 +11,7 @@ import (
 )
 
 // metadataRef names the row that carries a group's metadata through the journal. It comes before the
-// row of extensionRef, and earlier releases skip it for the same reason. The extension cannot carry
-// metadata, because the second release refuses an attachment of an unknown kind there.
+// row of extensionRef.
 var metadataRef = queue.JobRef{MessageID: extensionRef.MessageID, StoreSeq: math.MaxInt64 - 1}
 
 // withMetadataRow returns the changes as the journal holds them. It does not modify c.

@@ -48,13 +48,10 @@ func TestMetadataSurvivesACrashInEveryReader(t *testing.T) {
 				t.Errorf("%s, drained after write %d: %d jobs, report %q (-want +got):\n%s", name, drainAfter, len(got.Records), report, diff)
 			}
 		}
-		if format := q.CurrentFormat(); format != local.Format {
-			t.Errorf("metadata raised the format to %d", format)
-		}
 	}
 }
 
-func TestACallbackWithMetadataRaisesTheFormat(t *testing.T) {
+func TestACallbackWithMetadataSurvivesACrash(t *testing.T) {
 	dir := t.TempDir()
 	q, epoch := failedJobs(t, dir)
 	callback := queue.Callback{JobRef: refOf(1), Status: queue.StatusBatchCompleted, At: tomorrow}
@@ -62,8 +59,8 @@ func TestACallbackWithMetadataRaisesTheFormat(t *testing.T) {
 	q = open(t, readFileSet(dir).write(t))
 	var got everything
 	must(t, q.Export(t.Context(), got.read))
-	if q.CurrentFormat() != local.FormatJobFeatures || len(got.Callbacks) != 1 || len(got.Metadata) != 1 {
-		t.Errorf("after a crash: format %d, callbacks %v, metadata %v", q.CurrentFormat(), got.Callbacks, got.Metadata)
+	if len(got.Callbacks) != 1 || len(got.Metadata) != 1 {
+		t.Errorf("after a crash: callbacks %v, metadata %v", got.Callbacks, got.Metadata)
 	}
 }
 
@@ -88,8 +85,8 @@ func TestSummariesOfEndedJobsSurviveACrash(t *testing.T) {
 	must(t, err)
 	must(t, f.q.Drop(ctx, f.epoch, refs[1], "test"))
 	q := open(t, readFileSet(dir).write(t))
-	if stored, err := q.ListMetadata(t.Context(), "", "z", 10); len(stored) != 2 || q.CurrentFormat() != local.Format {
-		t.Errorf("%d summaries in format %d, want 2 in format %d; error %v", len(stored), q.CurrentFormat(), local.Format, err)
+	if stored, err := q.ListMetadata(t.Context(), "", "z", 10); len(stored) != 2 {
+		t.Errorf("%d summaries, want 2; error %v", len(stored), err)
 	}
 }
 

@@ -119,7 +119,7 @@ func TestColdBacklogIsNotReadPageByPage(t *testing.T) {
 	}
 	changeTree(t, filepath.Join(b.dir, fileName), func(*bolt.Tx) error { return nil }) // removes the free list
 	check("checking", 20, func(ctx context.Context) {
-		_, err := verifyFile(ctx, filepath.Join(b.dir, fileName), Options{Dir: b.dir, FlowUID: "uid-1"})
+		err := verifyFile(ctx, filepath.Join(b.dir, fileName), Options{Dir: b.dir, FlowUID: "uid-1"})
 		b.must(err)
 	})
 	check("rebuilding the free list", 200, func(ctx context.Context) { // on a busy machine, read-ahead can begin late

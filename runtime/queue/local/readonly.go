@@ -54,8 +54,7 @@ func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Option
 	if meta := tx.Bucket(bucketMeta); meta != nil {
 		options.FlowUID = cmp.Or(options.FlowUID, string(meta.Get(keyFlow)))
 	}
-	format, err := checkFiles(tx, options)
-	if err != nil {
+	if err := checkFiles(tx, options); err != nil {
 		return err
 	}
 	t, err := openTable(tx)
@@ -63,9 +62,6 @@ func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Option
 		return err
 	}
 	q.active = newMemtable(t.state)
-	if format == oldestFormat {
-		return t.checkIndexes(ctx, nil)
-	}
 	_, _, secretErr := t.secret()
 	_, workersErr := t.readWorkers()
 	layout, mark, err := t.journal()

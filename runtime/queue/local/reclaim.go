@@ -111,8 +111,7 @@ func (q *Queue) reclaim() error {
 			return err
 		}
 	}
-	_, err := q.transact(func(*table) error { return nil }) // an empty commit does not write keySwept
-	return err
+	return nil
 }
 
 // withFreePages runs do in a transaction in which no reader needs the pages that bbolt calls free. A

@@ -179,7 +179,7 @@ func BenchmarkSpace(b *testing.B) {
 	}
 }
 
-// A job takes about 565 bytes of pages and 96 of the reserve. BenchmarkSpace measures a large queue.
+// A job takes about 610 bytes of pages and 96 of the reserve. BenchmarkSpace measures a large queue.
 func TestSpaceForEachFurtherJob(t *testing.T) {
 	const jobs, most = 20_000, 750
 	f := newSpaceFlow(t, local.WithJournal(local.Options{Dir: t.TempDir()}, 4*mib))
@@ -188,7 +188,7 @@ func TestSpaceForEachFurtherJob(t *testing.T) {
 	f.open()
 	buckets, err := local.BucketBytes(f.q)
 	f.must(err)
-	for name, most := range map[string]int64{"jobs": 350, "rows": 125, "ids": 110, "details": 4} {
+	for name, most := range map[string]int64{"jobs": 350, "rows": 175, "ids": 110} {
 		if got := buckets[name] / jobs; got > most {
 			t.Errorf("a job takes %d bytes of bucket %s, want at most %d", got, name, most)
 		}

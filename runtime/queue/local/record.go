@@ -50,7 +50,7 @@ func keySeq(key []byte) int64 {
 	return int64(binary.BigEndian.Uint64(key))
 }
 
-// The flags of an entry. Only the tree of FormatJobFeatures has flagDetails.
+// The flags of an entry.
 const (
 	flagAccepted = 1 << iota
 	flagDetails

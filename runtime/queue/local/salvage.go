@@ -111,7 +111,7 @@ func (s *salvage) mergeTree(size int64) {
 	if t.validMetas == 1 {
 		s.reportf("One of the two headers of %s is damaged: its last write is lost, unless %s still has it.", fileName, journalName)
 	}
-	if t.format > FormatKeyPlaces {
+	if t.format > Format {
 		s.reportf("%s has the unknown format %d. If a newer release wrote it, salvage it with that release.", fileName, t.format)
 	}
 	s.entries, s.audit, s.state = t.live.entries, t.live.audit, *cmp.Or(t.live.state, t.loose.state, &state{})

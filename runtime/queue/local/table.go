@@ -17,7 +17,7 @@ import (
 // listing dead letters scans no stored jobs. All keys except ids sort by sequence or time, so most
 // writes append.
 var (
-	bucketMeta  = []byte("meta")  // format, flow, name, state, journal, secret, swept
+	bucketMeta  = []byte("meta")  // format, flow, name, state, journal, secret
 	bucketIDs   = []byte("ids")   // message id → sequence
 	bucketRows  = []byte("rows")  // sequence → entry, stored
 	bucketDead  = []byte("dead")  // sequence → entry, dead-lettered
@@ -25,11 +25,9 @@ var (
 	bucketJobs  = []byte("jobs")  // sequence, part → headers and payload, of stored and dead-lettered entries
 	bucketAging = []byte("aging") // start of the window, sequence → nothing
 	bucketAudit = []byte("audit") // number → audit line
+	buckets     = [][]byte{bucketMeta, bucketIDs, bucketRows, bucketDead, bucketTombs, bucketJobs, bucketAging, bucketAudit}
 
-	buckets = [][]byte{bucketMeta, bucketIDs, bucketRows, bucketDead, bucketTombs, bucketJobs, bucketAging, bucketAudit}
-
-	// bucketWorkers came later: incarnation → nothing but its checksum. Files without it are read, and builds that do not know
-	// it leave it alone. The same goes for keySecret and keyName.
+	// bucketWorkers is apart, because Salvage does not need it: incarnation → nothing but its checksum.
 	bucketWorkers = []byte("workers")
 
 	keyFormat  = []byte("format")
@@ -38,7 +36,6 @@ var (
 	keyState   = []byte("state")
 	keyJournal = []byte("journal")
 	keySecret  = []byte("secret")
-	keySwept   = []byte("swept")
 )
 
 // bucket identifies one of the three buckets that hold entries.
@@ -84,32 +81,26 @@ func initialise(tx *bolt.Tx, flow string, layout journalLayout) error {
 		meta.Put(keyJournal, encodeJournal(keyJournal, layout, journalMark{})))
 }
 
-// checkFormat returns the tree's format. It refuses an unknown format or an incomplete tree.
-func checkFormat(tx *bolt.Tx) (uint64, error) {
+// checkFormat refuses a tree of a format that this build does not read.
+func checkFormat(tx *bolt.Tx) error {
 	meta := tx.Bucket(bucketMeta)
 	if meta == nil || len(meta.Get(keyFormat)) != 8 {
-		return 0, fmt.Errorf("%w: the file is no queue", queue.ErrConflict)
+		return fmt.Errorf("%w: the file is no queue", queue.ErrConflict)
 	}
-	format := binary.BigEndian.Uint64(meta.Get(keyFormat))
-	if format < oldestFormat || format > FormatKeyPlaces {
-		return 0, fmt.Errorf("%w: the data have format %d, this build reads %d to %d; use the newer build again",
-			queue.ErrUnsupportedFormat, format, oldestFormat, FormatKeyPlaces)
+	switch format := binary.BigEndian.Uint64(meta.Get(keyFormat)); {
+	case format < oldestFormat:
+		return fmt.Errorf("%w: the data have format %d, from before release 0.1.0; open them once with release 0.7",
+			queue.ErrUnsupportedFormat, format)
+	case format > Format:
+		return fmt.Errorf("%w: the data have format %d, this build reads %d to %d; use the newer build again",
+			queue.ErrUnsupportedFormat, format, oldestFormat, Format)
 	}
-	t, err := openTable(tx)
-	if err != nil || format < Format {
-		return format, err
-	}
-	if t.workers == nil {
-		return 0, fmt.Errorf("%w: bucket %s is missing", queue.ErrConflict, bucketWorkers)
-	}
-	_, _, err = t.journal()
-	return format, err
+	return nil
 }
 
 // table is the tree within one transaction.
 type table struct {
-	meta, ids, rows, dead, tombs, jobs, aging, audit *bolt.Bucket
-	workers                                          *bolt.Bucket // may be nil in a file of format 1
+	meta, ids, rows, dead, tombs, jobs, aging, audit, workers *bolt.Bucket
 
 	attached [kinds]struct {
 		*bolt.Bucket
@@ -138,7 +129,11 @@ func openTable(tx *bolt.Tx) (*table, error) {
 		(*b).FillPercent = appendFill
 	}
 	t.ids.FillPercent = idFill
-	t.workers, t.format = tx.Bucket(bucketWorkers), uint64(keySeq(t.meta.Get(keyFormat)))
+	t.workers = tx.Bucket(bucketWorkers)
+	if t.workers == nil {
+		return nil, fmt.Errorf("%w: bucket %s is missing", queue.ErrConflict, bucketWorkers)
+	}
+	t.format = uint64(keySeq(t.meta.Get(keyFormat)))
 	var err error
 	if t.state, err = decodeState(keyState, t.meta.Get(keyState)); err != nil {
 		return nil, fmt.Errorf("%w: state: %w", queue.ErrConflict, err)
@@ -294,12 +289,14 @@ func (t *table) writeEntry(r *row) (err error) {
 			t.deleteAttachment(k.key(r.StoreSeq))
 		}
 	}
-	t.putEntry(key, r, known && !before.Settled())
+	if known && !before.Settled() {
+		t.clearDetails(r.StoreSeq) // the entry holds them from now on
+	}
+	if !r.deleted {
+		t.put(t.bucket(bucketOf(r.Status)), key, sealEntry(t.buffer(entryBytes(&r.Entry)), key, &r.Entry))
+	}
 	switch ended := r.ended(); {
 	case !known && !ended:
-		if r.large() {
-			t.raiseFormat(FormatLargePayloads)
-		}
 		t.putParts(t.jobs, key, r.job)
 	case known && ended && !before.Settled():
 		t.deleteParts(t.jobs, key, before.PayloadBytes)
@@ -311,21 +308,6 @@ func (t *table) writeEntry(r *row) (err error) {
 		t.put(t.aging, appendAgingKey(t.buffer(agingKeyBytes), &r.Entry), nil)
 	}
 	return nil
-}
-
-// putEntry writes an entry with its details, unless it is deleted. attached says that the tree may
-// have details of it in an attachment.
-func (t *table) putEntry(key []byte, r *row, attached bool) {
-	own := r.Entry
-	if own.Details != nil && t.format < FormatJobFeatures && !r.ended() {
-		t.putDetails(r.StoreSeq, slotOf(&own))
-		own.Details = nil
-	} else if attached {
-		t.putDetails(r.StoreSeq, detailsSlot{})
-	}
-	if !r.deleted {
-		t.put(t.bucket(bucketOf(r.Status)), key, sealEntry(t.buffer(entryBytes(&own)), key, &own))
-	}
 }
 
 func (t *table) getParts(b *bolt.Bucket, prefix []byte) ([]byte, error) {

@@ -59,7 +59,7 @@ func TestEveryBitOfEachKindOfPage(t *testing.T) {
 					continue // values have checksums
 				}
 				turn(t, path, 8*page*pageBytes+bit)
-				switch _, err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); {
+				switch err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); {
 				case errors.Is(err, queue.ErrConflict), errors.Is(err, queue.ErrUnsupportedFormat), errors.Is(err, ErrOtherFlow):
 					refused++
 				case err != nil:
@@ -104,7 +104,7 @@ func TestEveryBitOfTheFreeList(t *testing.T) {
 				t.Fatal(err)
 			}
 			verify := func() error {
-				_, err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"})
+				err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"})
 				return err
 			}
 			if err := verify(); err != nil || start < 0 {
@@ -145,7 +145,7 @@ func TestWhatTheEngineWritesIsWhole(t *testing.T) {
 			}
 			return err
 		})
-		if _, err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); err != nil {
+		if err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 	}

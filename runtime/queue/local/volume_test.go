@@ -11,9 +11,12 @@ import (
 	"slices"
 	"testing"
 
+	bolt "go.etcd.io/bbolt"
+
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
 	"github.com/workpulling/workpulling/test/seeds"
@@ -194,32 +197,40 @@ func (v *volume) verify() {
 	}
 }
 
-// Data of the first build become those of this one also on a volume that is nearly full: the journal is then as small as it has to be.
-func TestDataOfTheFirstBuildOnAFullVolume(t *testing.T) {
-	volume := smallVolume(t, 64) // of which a journal has 2 MiB where there is room
-	dir := filepath.Join(volume, "queue")
-	q := open(t, dir)
-	_, _, epoch := load(t, q)
-	store(t, q, epoch, 0, "a", "b")
-	if err := q.Close(); err != nil {
-		t.Fatal(err)
+// Each entry grows by its submitter when it takes its details over from a block.
+func TestFullVolumeOfFormat2IsRetriedAndWorkedOff(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
+	t.Parallel()
+	random := rand.New(rand.NewPCG(seeds.New(t), 5))
+	mount := smallVolume(t, 48)
+	dir, ballast := filepath.Join(mount, "queue"), filepath.Join(mount, "ballast")
+	must(t, os.WriteFile(ballast, make([]byte, 16<<20), 0o600)) // room for the edit
+	v := openVolume(t, dir, random)
+	v.storeUntilFull(1)
+	must(t, errors.Join(v.q.Close(), os.Remove(ballast)))
+	edit(t, dir, func(tx *bolt.Tx) error {
+		details := &ledger.Details{Submitter: "system:serviceaccount:production:checkout-service"}
+		for seq := int64(1); seq <= v.cursor; seq++ {
+			must(t, local.SpoilEntry(tx, seq, func(e *ledger.Entry) { e.Details = details }))
+		}
+		return local.MakeFormat2(tx)
+	})
+	defer queuetest.Fill(t, mount)()
+	v.q = open(t, dir)
+	_, _, v.epoch = load(t, v.q)
+	v.storeUntilFull(1)
+
+	order := random.Perm(int(v.cursor))
+	for chunk := range slices.Chunk(order, 300) {
+		var b queue.Batch
+		for _, i := range chunk {
+			ref := v.ref(int64(i) + 1)
+			b.Attempts = append(b.Attempts, queue.AttemptRecord{JobRef: ref, Attempts: 1, LastReason: "the service is unavailable"})
+			b.Reschedules = append(b.Reschedules, queue.Reschedule{JobRef: ref, NotBefore: tomorrow})
+		}
+		v.apply("retrying", b)
 	}
-	edit(t, dir, local.MakeOld)
-	journal := filepath.Join(dir, local.JournalName)
-	if err := os.Truncate(journal, 600<<10); err != nil {
-		t.Fatal(err)
-	}
-	queuetest.Fill(t, volume)
-	if err := os.Remove(journal); err != nil {
-		t.Fatal(err)
-	}
-	q = open(t, dir)
-	rows, _, epoch := load(t, q)
-	if len(rows) != 2 {
-		t.Fatalf("rows %v", rows)
-	}
-	refs := []queue.JobRef{rows[0].JobRef}
-	if _, err := q.Apply(t.Context(), epoch, queue.Batch{Accepts: refs, Confirms: refs}); err != nil {
-		t.Errorf("confirming on a full volume: %v", err)
-	}
+	must(t, local.Drain(v.q))
+	v.workOff(order)
 }

@@ -44,7 +44,6 @@ func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch,
 		if err := d.applyAttachments(&plan); err != nil {
 			return err
 		}
-		d.extended = d.extended || plan.Extended
 		for i := range plan.Changes {
 			change := &plan.Changes[i]
 			var job []byte

@@ -68,7 +68,6 @@ func (q *Queue) updateCache(t *transaction) {
 	}
 	q.recordCommit(t.flow)
 	q.snapshots.commits.Add(1)
-	q.format.Store(t.flow.format)
 	c.flow, c.acceptedOrSettled, c.serverTime, c.receivedAt = t.flow, t.acceptedOrSettled, t.serverTime, t.receivedAt
 	for _, h := range t.view.order {
 		c.put(h)

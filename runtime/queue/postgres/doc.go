@@ -18,7 +18,6 @@
 //     (B-057). A client that vanished gives up its lock after a few seconds, by settings of its transaction.
 //   - The tombstone of an id is written with its job, and counts once the job has no row; both go and come in one transaction.
 //   - Every row carries a checksum that covers its key. What does not decode, or contradicts another row, is queue.ErrConflict.
-//   - A flow of format 2 holds nothing that the first release may not ignore.
 //   - Job-path statements find rows by an index or by ctid, and read only those requested.
 //   - No error and no log shows the connection string or the password. No superuser is needed.
 package postgres

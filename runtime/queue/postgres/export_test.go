@@ -154,48 +154,6 @@ func Exec(ctx context.Context, q *Queue, sql string, args ...any) error {
 	return err
 }
 
-// Format1 makes the tables of format 1 in an empty database, with one flow as a build of that time would have left it: the entries, each with
-// "payload of " its id, and an epoch of 3 under no mark.
-func Format1(ctx context.Context, connString, flowUID string, cursor int64, entries []ledger.Entry) (err error) {
-	q, err := connect(ctx, Options{ConnString: connString})
-	if err != nil {
-		return err
-	}
-	defer q.pool.Close()
-	err = pgx.BeginFunc(ctx, q.pool, func(tx pgx.Tx) error { return migrateStep(ctx, tx, DefaultSchema, 0) })
-	if err != nil {
-		return err
-	}
-	var flow int32
-	counts := map[ledger.Status]int64{}
-	for _, e := range entries {
-		counts[e.Status]++
-	}
-	if err := q.pool.QueryRow(ctx, `INSERT INTO workpulling.flows (uid, epoch, last_seq, stored, dead, secret) VALUES ($1, 3, $2, $3, $4, $5) RETURNING flow`,
-		flowUID, cursor, counts[ledger.Stored], counts[ledger.DeadLettered], make([]byte, 32)).Scan(&flow); err != nil {
-		return err
-	}
-	for _, e := range entries {
-		common := []any{
-			flow, e.StoreSeq, int16(e.Status), e.Accepted, int64(e.Attempts), int64(e.Uncounted), e.StoredAt.UnixNano(), sinceOf(e), checksum(e),
-			[]byte(e.MessageID), e.Digest[:],
-		}
-		if e.Settled() {
-			_, err = q.pool.Exec(ctx, `INSERT INTO workpulling.settled (flow, seq, status, accepted, attempts, uncounted, stored_at, since, sum, message_id, digest)
-				VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`, common...)
-		} else {
-			b := body{headers: []byte{}, payload: []byte("payload of " + e.MessageID)}
-			_, err = q.pool.Exec(ctx, `INSERT INTO workpulling.jobs (flow, seq, status, accepted, attempts, uncounted, stored_at, since, sum, message_id, digest,
-				payload_bytes, reason, headers, payload, body_sum) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16)`,
-				append(common, e.PayloadBytes, []byte(e.Reason), b.headers, b.payload, b.checksum(e.JobRef))...)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Remembered is how many transactions of the queue rested on what the one before had left.
 func Remembered(q *Queue) int { return q.cacheHits }
 

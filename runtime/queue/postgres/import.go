@@ -37,7 +37,7 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 		return q.classifyError(ctx, err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
-	t := &transaction{q: q, sql: q.sql, conn: conn, flow: flowRow{format: Format}}
+	t := &transaction{q: q, sql: q.sql, conn: conn}
 	totals, err := t.stageImport(ctx, s)
 	if err == nil && beforeCommit != nil {
 		err = beforeCommit()
@@ -79,19 +79,9 @@ func (t *transaction) stageImport(ctx context.Context, s queue.Snapshot) (ledger
 	if err := ledger.ImportMetadata(ctx, s, func(batch []queue.Metadata) error { return t.copyMetadata(ctx, batch) }); err != nil {
 		return totals, err
 	}
-	extended, err := ledger.ImportOutcomes(ctx, s,
+	return totals, ledger.ImportOutcomes(ctx, s,
 		func(results []queue.StoredResult) error { return t.copyResults(ctx, results) },
 		func(callbacks []queue.Callback) error { return t.copyCallbacks(ctx, callbacks) })
-	if totals.LargestPayload > protocol.BasePayloadBytes {
-		t.flow.format = FormatLargePayloads
-	}
-	if extended || totals.Extended {
-		t.flow.format = FormatJobFeatures
-	}
-	if totals.Placed {
-		t.flow.format = FormatKeyPlaces
-	}
-	return totals, err
 }
 
 func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) error {
@@ -170,10 +160,8 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 		return err
 	}
 	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
-	w.raiseFormat(Format, t.flow.format)
-	if t.flow.format >= FormatJobFeatures {
-		w.expectRows(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
-	}
+	w.raiseFormat()
+	w.expectRows(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
 	w.b.Queue(t.sql.inSchema(dropEarlierMetadata), w.flow)
 	w.audit(s.Audit, audited)
 	w.commit(t)

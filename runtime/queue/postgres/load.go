@@ -122,7 +122,7 @@ func (t *transaction) takeOwnership(ctx context.Context, owner string, deadKeys 
 		return queue.State{}, ownership{}, fmt.Errorf("making a mark: %w", err)
 	}
 	m := ownership{epoch: t.flow.epoch + 1, writer: string(random[:]), owner: owner}
-	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: t.flow.format, Secret: queue.Secret(t.flow.secret)}
+	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: FlowFormat, Secret: queue.Secret(t.flow.secret)}
 	state.Capabilities, state.CanReplace, state.DeadKeys = protocol.AllCapabilities, true, deadKeys
 	b := &pgx.Batch{}
 	b.Queue(t.sql.workers, t.q.flow).Query(func(rows pgx.Rows) (err error) {
@@ -131,6 +131,10 @@ func (t *transaction) takeOwnership(ctx context.Context, owner string, deadKeys 
 	})
 	w := writer{b: b, sql: t.sql, flow: t.q.flow}
 	w.expectRows(1, t.sql.takeOwnership, t.q.flow, int64(m.epoch), []byte(m.writer), []byte(owner))
+	if t.flow.format < FlowFormat {
+		w.raiseFormat()
+		t.flow.format = FlowFormat
+	}
 	w.commit(t)
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return queue.State{}, ownership{}, fmt.Errorf("taking over: %w", err)

@@ -122,7 +122,7 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 		return err
 	}
 	sealed, bytes := sealMetadata(changes)
-	plan := ledger.Plan{Callbacks: slices.Clone(callbacks), Extended: len(callbacks) > 0}
+	plan := ledger.Plan{Callbacks: slices.Clone(callbacks)}
 	do := func(t *transaction, _ time.Time) error {
 		t.addMetadata(sealed)
 		t.addPlan(&plan)

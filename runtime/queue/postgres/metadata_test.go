@@ -56,19 +56,15 @@ func snapshotWithMetadata(keys ...string) queue.Snapshot {
 	}}
 }
 
-func TestMetadataKeepsTheCacheAndTheFormat(t *testing.T) {
+func TestMetadataKeepsTheCache(t *testing.T) {
 	server := sharedServer(t)
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
 	_, _, epoch := load(t, q)
 	store(t, q, epoch, 0, "a")
 	writeMetadata(t, q, epoch, "key")
 	apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{refTo(1, "a")}})
-	if n, format := postgres.Remembered(q), q.CurrentFormat(); n != 3 || format != postgres.Format {
-		t.Errorf("%d of 3 transactions used the cache; format %d", n, format)
-	}
-	must(t, q.WriteMetadata(t.Context(), epoch, nil, []queue.Callback{{JobRef: refTo(1, "batch"), Status: queue.StatusBatchCompleted}}))
-	if _, state, _ := load(t, q); state.Format != postgres.FormatJobFeatures {
-		t.Errorf("format %d after a callback", state.Format)
+	if n := postgres.Remembered(q); n != 3 {
+		t.Errorf("%d of 3 transactions used the cache", n)
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -279,11 +279,6 @@ func (p *pair) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []q
 	return p.next().WriteMetadata(ctx, epoch, changes, callbacks)
 }
 
-// CurrentFormat does no I/O, so only the handle that raised the format knows the new one.
-func (p *pair) CurrentFormat() uint64 {
-	return max(p.queues[0].CurrentFormat(), p.queues[1].CurrentFormat())
-}
-
 func (p *pair) Close() error { return errors.Join(p.queues[0].Close(), p.queues[1].Close()) }
 
 // The whole contract with two processes that take turns: what one wrote the other sees at once, and what one loaded the other may

@@ -30,19 +30,15 @@ var (
 )
 
 const (
-	// Format is the version of the tables that this build writes, and the newest that it reads. New migrates older ones; newer
-	// ones are refused with queue.ErrUnsupportedFormat and left as they are, so a downgrade across a format change needs an
-	// empty queue or a way back.
+	// Format is the version of the tables. Any other is refused with queue.ErrUnsupportedFormat and
+	// left as it is.
 	Format = 2
-	// FormatLargePayloads is the format of one flow that has stored a payload above
-	// protocol.BasePayloadBytes. The tables, and so all other flows, keep Format.
-	FormatLargePayloads = 3
-	// FormatJobFeatures is the format of one flow that has stored a job with options, a cancellation,
-	// a checkpoint, a result or a callback. It includes FormatLargePayloads.
-	FormatJobFeatures = 4
-	// FormatKeyPlaces is the format of one flow that has stored a job with a protocol.Schedule.Place. It
-	// includes FormatJobFeatures.
-	FormatKeyPlaces = 5
+	// formatJobFeatures is the lowest format of one flow that can have job options, cancellations,
+	// checkpoints, results or callbacks.
+	formatJobFeatures = 4
+	// FlowFormat is the format that Load and Import give to one flow, and the newest that this build
+	// reads. The tables keep Format.
+	FlowFormat = 5
 
 	// DefaultSchema is the database schema where Options.Schema is empty.
 	DefaultSchema = "workpulling"
@@ -92,7 +88,6 @@ type Queue struct {
 	random   io.Reader
 	redactor redactor
 	window   atomic.Int64
-	format   atomic.Uint64
 
 	guard              queue.PositionGuard
 	committed          atomic.Pointer[queue.Position] // see recordCommit
@@ -123,7 +118,6 @@ var (
 	_ queue.OrphanKeeper   = (*Queue)(nil)
 	_ queue.Auditor        = (*Queue)(nil)
 	_ queue.StrandedLister = (*Queue)(nil)
-	_ queue.Versioned      = (*Queue)(nil)
 	_ queue.Successor      = (*Queue)(nil)
 	_ queue.Shared         = (*Queue)(nil)
 	_ queue.Inspector      = (*Queue)(nil)
@@ -204,9 +198,6 @@ func (q *Queue) exists(ctx context.Context) (bool, error) {
 	}
 	return found, err
 }
-
-// CurrentFormat implements queue.Versioned.
-func (q *Queue) CurrentFormat() uint64 { return q.format.Load() }
 
 // Continue implements queue.Successor. It inherits the writer mark of former's last Load, which
 // distinguishes its database from a copy or another one at the same epoch.

@@ -31,7 +31,7 @@ func Remove(ctx context.Context, options Options) (found bool, err error) {
 	defer q.pool.Close()
 	version, err := formatOf(ctx, q.pool, q.sql.schema)
 	if err == nil && version > 0 {
-		found, err = q.remove(ctx, version, options)
+		found, err = q.remove(ctx, options)
 	}
 	if err != nil {
 		return found, fmt.Errorf("removing the queue from PostgreSQL: %w", q.classifyError(ctx, err))
@@ -40,11 +40,8 @@ func Remove(ctx context.Context, options Options) (found bool, err error) {
 }
 
 // remove does not migrate the tables: other flows' writers may not support a newer format.
-func (q *Queue) remove(ctx context.Context, version int, options Options) (found bool, err error) {
-	fence, drops := q.sql.fenceAll, []string{q.sql.dropJobs, q.sql.dropIDs, q.sql.dropSettlements}
-	if version == 1 {
-		fence, drops = q.sql.inSchema(fenceFormat1), []string{q.sql.dropJobs, q.sql.inSchema(dropSettledFormat1)}
-	}
+func (q *Queue) remove(ctx context.Context, options Options) (found bool, err error) {
+	drops := []string{q.sql.dropJobs, q.sql.dropIDs, q.sql.dropSettlements}
 	hasFeatures, err := featuresAddition.exists(ctx, q.pool, q.sql.schema)
 	if err != nil {
 		return false, err
@@ -71,7 +68,7 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 		if !recorded.IsZero() && recorded != options.Flow {
 			return &queue.ForeignError{Summary: row.Summary, Flow: recorded}
 		}
-		return tx.QueryRow(ctx, fence, options.FlowUID).Scan(&q.flow)
+		return tx.QueryRow(ctx, q.sql.fenceAll, options.FlowUID).Scan(&q.flow)
 	}); err != nil {
 		if errors.Is(err, pgx.ErrNoRows) {
 			return false, nil

@@ -11,23 +11,16 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// migration upgrades the schema by one format. In sql, $S stands for the quoted schema. backfill, if
-// set, runs afterwards and does what SQL cannot.
-type migration struct {
-	sql      string
-	backfill func(ctx context.Context, tx pgx.Tx, quoted string) error
-}
-
-// migrations has the step from format n at index n. A released migration never changes.
+// createTables makes the tables of Format. $S stands for the quoted schema.
 //
 // User-supplied strings are bytea, so that encodings and collations do not affect them. Times are Unix
 // nanoseconds, because timestamptz has only microseconds.
-var migrations = []migration{{sql: `
+const createTables = `
 CREATE TABLE $S.format (
 	one     boolean PRIMARY KEY DEFAULT true CHECK (one),
 	version integer NOT NULL
 );
-INSERT INTO $S.format (version) VALUES (0);
+INSERT INTO $S.format (version) VALUES (2);
 
 -- One row a flow, locked and rewritten by every transaction: room for its versions in its page, and frequent vacuum.
 CREATE TABLE $S.flows (
@@ -40,10 +33,12 @@ CREATE TABLE $S.flows (
 	audited  bigint  NOT NULL DEFAULT 0, -- number of the last audit line
 	writer   bytea   NOT NULL DEFAULT '', -- mark of the last load
 	owner    bytea   NOT NULL DEFAULT '', -- address of the last load
-	secret   bytea   NOT NULL
+	secret   bytea   NOT NULL,
+	turn     bigint  NOT NULL DEFAULT 0, -- of the last transaction
+	accepted int8multirange NOT NULL DEFAULT '{}' -- sequences of jobs that are accepted, whatever their rows say, or gone
 ) WITH (fillfactor = 25, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000, vacuum_truncate = off);
 
--- Unsettled jobs: stored (1) and dead-lettered (2). Accepts and attempts change no indexed column and find room in their page.
+-- Unsettled jobs: stored (1) and dead-lettered (2). Most rows are never updated, and accepts and attempts change no indexed column.
 CREATE TABLE $S.jobs (
 	flow          integer  NOT NULL,
 	seq           bigint   NOT NULL,
@@ -61,14 +56,14 @@ CREATE TABLE $S.jobs (
 	reason        bytea    NOT NULL,
 	headers       bytea    NOT NULL,
 	payload       bytea    NOT NULL,
-	CONSTRAINT jobs_key PRIMARY KEY (flow, seq),
-	CONSTRAINT jobs_id UNIQUE (flow, message_id)
-) WITH (fillfactor = 80, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 1);
+	CONSTRAINT jobs_key PRIMARY KEY (flow, seq)
+) WITH (fillfactor = 95, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 1);
 ALTER TABLE $S.jobs ALTER COLUMN payload SET STORAGE EXTERNAL, ALTER COLUMN headers SET STORAGE EXTERNAL;
 CREATE INDEX jobs_dead ON $S.jobs (flow, seq) WHERE status = 2;
 
--- Tombstones: confirmed (3) and dropped (4).
-CREATE TABLE $S.settled (
+-- One row for each id that is remembered: the tombstone that its job leaves. It counts where the job has no row any more. Nearly all are
+-- never changed: confirmed, accepted, at the first attempt. The others bear the start of their window.
+CREATE TABLE $S.ids (
 	flow       integer  NOT NULL,
 	seq        bigint   NOT NULL,
 	stored_at  bigint   NOT NULL,
@@ -80,10 +75,11 @@ CREATE TABLE $S.settled (
 	accepted   boolean  NOT NULL,
 	message_id bytea    NOT NULL,
 	digest     bytea    NOT NULL,
-	CONSTRAINT settled_key PRIMARY KEY (flow, seq),
-	CONSTRAINT settled_id UNIQUE (flow, message_id)
+	CONSTRAINT ids_key PRIMARY KEY (flow, seq),
+	CONSTRAINT ids_id UNIQUE (flow, message_id)
 ) WITH (fillfactor = 95, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 1);
-CREATE INDEX settled_aging ON $S.settled (flow, since, seq) WHERE since IS NOT NULL;
+CREATE INDEX ids_aging ON $S.ids (flow, since, seq) WHERE since IS NOT NULL;
+CREATE INDEX ids_orphans ON $S.ids (flow, seq) WHERE NOT accepted;
 
 CREATE TABLE $S.workers (
 	flow       integer NOT NULL,
@@ -102,20 +98,6 @@ CREATE TABLE $S.audit (
 	line       bytea   NOT NULL,
 	PRIMARY KEY (flow, number)
 );
-`}, {sql: `
-ALTER TABLE $S.flows
-	ADD COLUMN turn     bigint         NOT NULL DEFAULT 0,   -- of the last transaction
-	ADD COLUMN accepted int8multirange NOT NULL DEFAULT '{}'; -- sequences of jobs that are accepted, whatever their rows say, or gone
-
--- One row for each id that is remembered: the tombstone that its job leaves. It counts where the job has no row any more. Nearly all are
--- never changed: confirmed, accepted, at the first attempt. The others bear the start of their window.
-ALTER TABLE $S.settled RENAME TO ids;
-ALTER TABLE $S.ids RENAME CONSTRAINT settled_key TO ids_key;
-ALTER TABLE $S.ids RENAME CONSTRAINT settled_id TO ids_id;
-ALTER INDEX $S.settled_aging RENAME TO ids_aging;
-CREATE INDEX ids_orphans ON $S.ids (flow, seq) WHERE NOT accepted;
-ALTER TABLE $S.jobs DROP CONSTRAINT jobs_id;
-ALTER TABLE $S.jobs SET (fillfactor = 95); -- most rows are never updated
 
 -- The jobs that one transaction settled without a change of their tombstones, and the start of their window.
 CREATE TABLE $S.settlements (
@@ -126,9 +108,9 @@ CREATE TABLE $S.settlements (
 	seqs  int8multirange NOT NULL,
 	PRIMARY KEY (flow, since, turn)
 );
-`, backfill: addTombstones}}
+`
 
-// migrate upgrades the schema to Format, and rejects a newer one without changing it. An advisory lock
+// migrate creates the tables if there are none, and rejects another format without changing it. An advisory lock
 // serializes concurrent processes.
 func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
 	version, err := formatOf(ctx, pool, schema)
@@ -140,20 +122,17 @@ func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
 			return err
 		}
 		version, err := formatOf(ctx, tx, schema)
-		if err != nil {
+		if err != nil || version == Format {
 			return err
 		}
-		for ; version < Format; version++ {
-			if err := migrateStep(ctx, tx, schema, version); err != nil {
-				return fmt.Errorf("migrating from format %d: %w", version, err)
-			}
+		if err := createSchema(ctx, tx, schema); err != nil {
+			return fmt.Errorf("creating the tables: %w", err)
 		}
 		return nil
 	})
 }
 
-// migrateStep upgrades the schema from version to the next.
-func migrateStep(ctx context.Context, tx pgx.Tx, schema string, version int) error {
+func createSchema(ctx context.Context, tx pgx.Tx, schema string) error {
 	quoted := pgx.Identifier{schema}.Sanitize()
 	var exists bool
 	if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema).Scan(&exists); err != nil {
@@ -164,16 +143,7 @@ func migrateStep(ctx context.Context, tx pgx.Tx, schema string, version int) err
 			return err
 		}
 	}
-	text := strings.ReplaceAll(migrations[version].sql, "$S", quoted)
-	if _, err := tx.Conn().PgConn().Exec(ctx, text).ReadAll(); err != nil {
-		return err
-	}
-	if backfill := migrations[version].backfill; backfill != nil {
-		if err := backfill(ctx, tx, quoted); err != nil {
-			return err
-		}
-	}
-	_, err := tx.Exec(ctx, "UPDATE "+quoted+".format SET version = $1", version+1)
+	_, err := tx.Conn().PgConn().Exec(ctx, strings.ReplaceAll(createTables, "$S", quoted)).ReadAll()
 	return err
 }
 
@@ -210,6 +180,10 @@ func lockSchema(ctx context.Context, tx pgx.Tx, schema string) error {
 }
 
 func checkFormat(version int) error {
+	if version < Format {
+		return fmt.Errorf("%w: the tables have format %d, from before release 0.1.0; start a producer of release 0.7 once",
+			queue.ErrUnsupportedFormat, version)
+	}
 	if version > Format {
 		return fmt.Errorf("%w: the tables have format %d, this build reads up to %d; use the newer build again or drain the queue with it",
 			queue.ErrUnsupportedFormat, version, Format)

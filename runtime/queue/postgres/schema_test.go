@@ -37,7 +37,7 @@ func TestManyStartAtOnce(t *testing.T) {
 		return
 	}
 	_, state, epoch := load(t, queues[0])
-	if state.Format != postgres.Format || epoch != 1 {
+	if state.Format != postgres.FlowFormat || epoch != 1 {
 		t.Errorf("format %d, epoch %d", state.Format, epoch)
 	}
 	for _, q := range queues {
@@ -50,13 +50,17 @@ func TestManyStartAtOnce(t *testing.T) {
 	}
 }
 
-// Tables of a newer build are refused and left alone, by a start and by a writer that is still there (ErrUnsupportedFormat).
-func TestNewerFormat(t *testing.T) {
+// Tables of another format are refused and left alone, by a start and by a writer that is still there (ErrUnsupportedFormat).
+func TestNewerFormat(t *testing.T) { testRefusedFormat(t, postgres.Format+1) }
+
+func TestFormat1(t *testing.T) { testRefusedFormat(t, 1) }
+
+func testRefusedFormat(t *testing.T, format int) {
 	server := sharedServer(t)
 	database := server.Database(t)
 	q := opened(t, optionsAt(server.Address(), database))
 	_, _, epoch := load(t, q)
-	if err := server.Exec(t.Context(), database, "UPDATE workpulling.format SET version = "+strconv.Itoa(postgres.Format+1)); err != nil {
+	if err := server.Exec(t.Context(), database, "UPDATE workpulling.format SET version = "+strconv.Itoa(format)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := postgres.New(t.Context(), optionsAt(server.Address(), database)); !errors.Is(err, queue.ErrUnsupportedFormat) {

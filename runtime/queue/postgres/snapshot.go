@@ -55,7 +55,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 	if err := inTransaction(ctx, q.pool, func(tx pgx.Tx) error {
 		if version, err := formatOf(ctx, tx, q.sql.schema); err != nil {
 			return err
-		} else if version < Format {
+		} else if version == 0 {
 			return fmt.Errorf("the database has no tables of format %d; check the connection string, or start the flow once", Format)
 		}
 		found, err := q.findQueue(ctx, tx, options.FlowUID)
@@ -87,7 +87,7 @@ func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) err
 		if s.hasMetadata {
 			contents.Metadata = stream(ctx, q, s.readMetadata)
 		}
-		if s.flow.format >= FormatJobFeatures {
+		if s.flow.format >= formatJobFeatures {
 			contents.Results, contents.Callbacks = stream(ctx, q, s.readResults), stream(ctx, q, s.readCallbacks)
 		}
 		return read(contents)
@@ -254,11 +254,7 @@ func readPages[T any](yield func(T, error) bool, query func() (pgx.Rows, error),
 
 // readBatch returns the next entries, and the sequences of those that have a payload.
 func (s *snapshot) readBatch(ctx context.Context, after int64) (entries []ledger.Entry, unfinished []int64, _ error) {
-	rows := exportBatchRows
-	if s.flow.format >= FormatJobFeatures {
-		rows = exportLargeRows
-	}
-	for bytes := 0; bytes < exportBatchBytes && len(entries) < rows; {
+	for bytes := 0; bytes < exportBatchBytes && len(entries) < exportLargeRows; {
 		e, err := s.entryAfter(ctx, after)
 		if err != nil || e.StoreSeq == 0 {
 			return entries, unfinished, err

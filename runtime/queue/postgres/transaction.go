@@ -218,9 +218,9 @@ func scanFlow(row pgx.CollectableRow) (flowRow, error) {
 	if n := len(queue.Secret{}); len(f.secret) == n+1 { // see statements.raiseFormat
 		f.secret, f.format = f.secret[:n], uint64(f.secret[n])
 	}
-	if f.format > FormatKeyPlaces {
+	if f.format > FlowFormat {
 		return flowRow{}, fmt.Errorf("%w: the flow has format %d, this build reads up to %d; use the newer build again",
-			queue.ErrUnsupportedFormat, f.format, FormatKeyPlaces)
+			queue.ErrUnsupportedFormat, f.format, FlowFormat)
 	}
 	if epoch < 0 || f.turn < 0 || f.cursor < 0 || f.stored < 0 || f.dead < 0 || f.stored+f.dead > f.cursor || len(f.secret) != len(queue.Secret{}) {
 		return flowRow{}, fmt.Errorf("%w: the flow's row is damaged", queue.ErrConflict)
@@ -255,18 +255,12 @@ func aboveCursor(e ledger.Entry, cursor int64) error {
 	return fmt.Errorf("%w: sequence %d is above the cursor %d", queue.ErrConflict, e.StoreSeq, cursor)
 }
 
-// put applies a change to the view, and to the flow's counters and format.
+// put applies a change to the view, and to the flow's counters.
 func (t *transaction) put(change ledger.Change, b body) {
 	stored, dead := change.Growth()
 	t.flow.stored += stored
 	t.flow.dead += dead
-	if change.After.PayloadBytes > protocol.BasePayloadBytes {
-		t.flow.format = max(t.flow.format, FormatLargePayloads)
-	}
-	if change.After.Placed() {
-		t.flow.format = FormatKeyPlaces
-	}
-	if change.EndsResult() && t.before.format >= FormatJobFeatures {
+	if change.EndsResult() {
 		t.endedResults = append(t.endedResults, change.After.MessageID)
 	}
 	if change.EndsHistory() {
@@ -283,9 +277,6 @@ func (t *transaction) endHistory(seq int64) {
 
 // addPlan adds everything in a plan except its changes of entries.
 func (t *transaction) addPlan(plan *ledger.Plan) {
-	if plan.Extended {
-		t.flow.format = max(t.flow.format, FormatJobFeatures)
-	}
 	for _, line := range plan.Audit {
 		t.addAudit(line)
 	}
@@ -350,7 +341,6 @@ func (t *transaction) commit(ctx context.Context, begin bool) error {
 	t.flow.turn = t.nextTurn()
 	w := writer{b: b, sql: t.sql, flow: t.q.flow}
 	w.updateFlow(t)
-	w.raiseFormat(t.before.format, t.flow.format)
 	w.endHistories(t.endedHistories)
 	w.entries(t)
 	w.history(t.history)

@@ -41,11 +41,7 @@ func (w *writer) updateFlow(t *transaction) {
 	})
 }
 
-func (w *writer) raiseFormat(from, to uint64) {
-	if to > from {
-		w.expectRows(1, w.sql.raiseFormat, w.flow, []byte{byte(to)})
-	}
-}
+func (w *writer) raiseFormat() { w.expectRows(1, w.sql.raiseFormat, w.flow, []byte{FlowFormat}) }
 
 // commit queues a read of the server's time, and COMMIT.
 func (w *writer) commit(t *transaction) {

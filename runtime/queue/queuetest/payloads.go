@@ -29,30 +29,10 @@ var payloads = []scenario{
 			f.reopen()
 		}
 	}},
-	{"only a payload above the base limit raises the format", func(f *fixture) {
-		if _, ok := f.q.(queue.Versioned); !ok {
-			f.t.Skip("the format of this back-end does not change")
-		}
-		base := f.state.Format
-		for _, step := range []struct {
-			id     string
-			size   int
-			format uint64
-		}{{"base", protocol.BasePayloadBytes, base}, {"above", protocol.BasePayloadBytes + 1, base + 1}} {
-			payload := f.storeSized(step.id, step.size)
-			f.equal("format", f.q.(queue.Versioned).CurrentFormat(), step.format)
-			f.reopen()
-			f.equal("format after a restart", f.state.Format, step.format)
-			f.equal("payload is intact", bytes.Equal(f.read(f.cursor)[0].Payload, payload), true)
-		}
-		other, err := f.place.Open("flow-b")
-		if err != nil {
-			f.Fatal(err)
-		}
-		defer other.Close()
-		_, state, _, err := loadAll(f.Context(), other)
-		f.fails("loading another flow", err, nil)
-		f.equal("format of another flow", state.Format, base)
+	{"the largest payload is intact after a restart", func(f *fixture) {
+		payload := f.storeSized("large", protocol.MaxPayloadBytes)
+		f.reopen()
+		f.equal("payload is intact", bytes.Equal(f.read(f.cursor)[0].Payload, payload), true)
 	}},
 }
 

@@ -61,10 +61,10 @@ func replacements() (scenarios []scenario) {
 		}
 		f.equal("stored jobs", sequences(f.reopen()), []int64{1, 2})
 	})
-	add("a place lasts through a dead letter and an export, and raises the format", func(f *fixture) {
+	add("a place lasts through a dead letter and an export", func(f *fixture) {
 		old := f.storeWith("a", "ann", protocol.Schedule{Key: "k"})
 		f.reopen()
-		before, b := f.state.Format, replacing(old, queue.StatusStored)
+		b := replacing(old, queue.StatusStored)
 		b.Stores[0].Schedule = &protocol.Schedule{Key: "k", Place: old.StoreSeq}
 		f.apply(b)
 		f.deadLetter("bad", ref("a", 2))
@@ -77,7 +77,6 @@ func replacements() (scenarios []scenario) {
 		restored := f.emptyQueue()
 		restored.fails("importing", restored.restore(f.export(nil), nil), nil)
 		f.equal("place after an import", restored.load()[0].Schedule.Place, old.StoreSeq)
-		f.equal("formats", []uint64{f.state.Format, restored.state.Format}, []uint64{before + 1, before + 1})
 	})
 	return scenarios
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// FileName is the name of the file that holds a Record. Every release reads it.
+	// FileName is the name of the file that holds a Record.
 	FileName = "position.json"
 	// latestName is the file beside it that holds a progress. It has no extension, because tools such
 	// as nodemon restart a web server whenever a JSON file changes.
@@ -18,7 +18,7 @@ const (
 )
 
 // progress is a newer record than From, which was in FileName at the time. If that file has changed
-// since, as an earlier release would change it, the progress is out of date.
+// since, the progress is out of date.
 type progress struct {
 	From Record `json:"from"`
 	To   Record `json:"to"`
@@ -26,10 +26,9 @@ type progress struct {
 
 // files are where a Record is kept.
 type files struct {
-	path      string
-	watched   bool   // latestName takes the changes of the position
-	base      Record // in the file at path
-	hasLatest bool   // latestName is newer than that
+	path    string
+	watched bool   // latestName takes the changes of the position
+	base    Record // in the file at path
 }
 
 func (f *files) latestPath() string { return filepath.Join(filepath.Dir(f.path), latestName) }
@@ -44,13 +43,11 @@ func (f *files) read() (Record, error) {
 	if outOfDate := err == nil && latest.From != f.base; outOfDate {
 		return f.base, nil
 	}
-	f.hasLatest = true
 	return latest.To, nil
 }
 
-func (f *files) write(record Record, forAllReleases bool) error {
-	if f.watched && !forAllReleases && record.RecoverNonce == f.base.RecoverNonce {
-		f.hasLatest = true
+func (f *files) write(record Record) error {
+	if f.watched && record.RecoverNonce == f.base.RecoverNonce {
 		return writeJSON(f.latestPath(), progress{From: f.base, To: record})
 	}
 	if err := writeJSON(f.path, record); err != nil {
@@ -60,7 +57,6 @@ func (f *files) write(record Record, forAllReleases bool) error {
 	if !f.watched {
 		return nil
 	}
-	f.hasLatest = false
 	return os.RemoveAll(f.latestPath())
 }
 
@@ -72,7 +68,7 @@ func AcceptNext(path string) error {
 		return errors.Join(os.RemoveAll(path), os.RemoveAll(f.latestPath()))
 	}
 	record.RecoverNonce = noNonce
-	return f.write(record, true)
+	return f.write(record)
 }
 
 func readJSON[T Record | progress](path string, value *T) error {

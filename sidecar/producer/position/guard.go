@@ -128,7 +128,7 @@ func (g *Guard) Admit(p queue.Position) error {
 		return lost
 	}
 	g.log.Error(errors.New(lost.Missing()), "The flow resumes with a queue that has lost writes")
-	g.save(true)
+	g.save()
 	return nil
 }
 
@@ -168,31 +168,29 @@ func (g *Guard) Record() Record {
 // KeepSaved saves the record regularly, and once more when stop is called.
 func (g *Guard) KeepSaved() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	g.save(true)
+	g.save()
 	var running sync.WaitGroup
 	running.Go(func() {
 		for backoff.Sleep(ctx, saveInterval) {
-			g.save(false)
+			g.save()
 		}
 	})
 	return func() {
 		cancel()
 		running.Wait()
-		g.save(true)
+		g.save()
 	}
 }
 
 // save only logs a failure, because the jobs that would make room on a full disk have to run.
-// forAllReleases asks for the file that earlier releases read.
-func (g *Guard) save(forAllReleases bool) {
+func (g *Guard) save() {
 	g.saving.Lock()
 	defer g.saving.Unlock()
 	record := g.Record()
-	upToDate := record == g.saved && !(forAllReleases && g.files.hasLatest)
-	if g.files.path == "" || upToDate {
+	if g.files.path == "" || record == g.saved {
 		return
 	}
-	err := g.files.write(record, forAllReleases)
+	err := g.files.write(record)
 	if err == nil {
 		g.saved = record
 	} else if !g.saveFailed {

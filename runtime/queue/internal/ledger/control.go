@@ -74,7 +74,6 @@ func (p *planner) cancels(batch *Batch, plan *Plan) error {
 		if err := p.update("cancel", c.JobRef, func(e *Entry) bool {
 			first := e.requestCancel()
 			if first {
-				plan.Extended = true
 				plan.Audit = append(plan.Audit, p.auditLine(queue.AuditCancel, c.JobRef, c.Audit)...)
 			}
 			return c.Final && e.Status == Stored && e.settle(Cancelled, p.now) || first

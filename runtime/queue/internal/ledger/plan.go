@@ -67,9 +67,6 @@ type Plan struct {
 	Checkpoints []queue.Checkpoint
 	// Results replace those of the same ids, and become the newest.
 	Results []queue.StoredResult
-	// Extended reports that the plan writes something that the first release must not ignore, so
-	// the store has to raise its format. Submitters, reschedules and history may be ignored.
-	Extended bool
 
 	planner *planner
 }
@@ -134,7 +131,6 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 	if batch.callbacks {
 		plan.Callbacks = callbacksOf(plan.Changes, p.now)
 	}
-	plan.Extended = plan.Extended || len(plan.Checkpoints)+len(plan.Results)+len(plan.Callbacks) > 0
 	return plan, nil
 }
 
@@ -255,7 +251,6 @@ func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) 
 		if p.cursor >= protocol.MaxSequence {
 			return nil, fmt.Errorf("%w: the sequence space is used up", queue.ErrConflict)
 		}
-		plan.Extended = plan.Extended || s.scheduled()
 		results = append(results, queue.StoreResult{StoreSeq: p.append(i, s), Verdict: protocol.StoredNew})
 	}
 	return results, nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -33,18 +32,11 @@ type Imported struct {
 	Entry
 	Job     protocol.Job
 	History []queue.Attempt
-	// Extended is as in Plan.
-	Extended bool
 }
 
 // ImportTotals describes the records of a snapshot.
 type ImportTotals struct {
-	Stored, Dead   int64
-	LargestPayload int
-	// Extended is as in Plan.
-	Extended bool
-	// Placed is set if an entry is Placed.
-	Placed bool
+	Stored, Dead int64
 }
 
 const (
@@ -76,11 +68,9 @@ func ImportBatches(ctx context.Context, s queue.Snapshot, write func([]Imported)
 		previous = r.StoreSeq
 		change := Change{After: entryOf(&r)}
 		stored, dead := change.Growth()
-		totals = ImportTotals{
-			totals.Stored + stored, totals.Dead + dead, max(totals.LargestPayload, len(r.Payload)),
-			totals.Extended || extended(&r), totals.Placed || change.After.Placed(),
-		}
-		batch = append(batch, Imported{change.After, r.Job(), historyOf(&r), extended(&r)})
+		totals.Stored += stored
+		totals.Dead += dead
+		batch = append(batch, Imported{change.After, r.Job(), historyOf(&r)})
 		bytes += importEntryBytes + len(r.MessageID) + len(r.Reason) + len(r.Payload) + len(r.Checkpoint) + len(r.Submitter) +
 			len(r.History)*importAttemptBytes
 		for i := range r.History {
@@ -122,38 +112,25 @@ func historyOf(r *queue.Record) (history []queue.Attempt) {
 	return history
 }
 
-// extended reports whether the first release would mishandle the record. The earliest start of a
-// job that has run is the end of a back-off, which that release may ignore.
-func extended(r *queue.Record) bool {
-	schedule := r.Schedule
-	if r.Attempts+r.Uncounted+len(r.History) > 0 {
-		schedule.NotBefore = time.Time{}
-	}
-	return !schedule.IsZero() || r.CancelRequested || r.Status == queue.StatusCancelled || len(r.Checkpoint) > 0
-}
-
-// ImportOutcomes is ImportBatches for the results and callbacks, and is called after it. It reports
-// whether the store has to raise its format. The store refuses two results of one id.
+// ImportOutcomes is ImportBatches for the results and callbacks, and is called after it. The store
+// refuses two results of one id.
 func ImportOutcomes(
 	ctx context.Context, s queue.Snapshot, writeResults func([]queue.StoredResult) error, writeCallbacks func([]queue.Callback) error,
-) (extended bool, err error) {
+) error {
 	if s.LastCallback < 0 || s.LastCallback > protocol.MaxSequence/2 {
-		return false, fmt.Errorf("%w: the number of the last callback is out of range", protocol.ErrInvalid)
+		return fmt.Errorf("%w: the number of the last callback is out of range", protocol.ErrInvalid)
 	}
-	extended = s.LastCallback > 0
 	if err := importAll(ctx, s.Results, writeResults, func(r *queue.StoredResult) (int, error) {
-		extended = true
 		return len(r.Body) + len(r.Submitter), r.Validate(s.Cursor)
 	}); err != nil {
-		return false, err
+		return err
 	}
 	var previous int64
-	err = importAll(ctx, s.Callbacks, writeCallbacks, func(c *queue.Callback) (int, error) {
+	return importAll(ctx, s.Callbacks, writeCallbacks, func(c *queue.Callback) (int, error) {
 		err := c.Validate(previous, s.LastCallback, s.Cursor)
 		previous = c.Number
 		return len(c.Reason), err
 	})
-	return extended, err
 }
 
 // importAll passes values to write in batches of bounded size. check returns a value's size.

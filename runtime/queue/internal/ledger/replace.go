@@ -18,9 +18,6 @@ func (c *Change) EndsResult() bool {
 // EndsHistory reports whether the change drops a dead letter, whose history must go with its payload.
 func (c *Change) EndsHistory() bool { return c.After.Status == Dropped && !c.Before.Settled() }
 
-// Placed reports whether the entry has a protocol.Schedule.Place, which needs a format of its own.
-func (e *Entry) Placed() bool { return e.Details != nil && e.Details.Schedule.Place != 0 }
-
 // replace forgets the entry with index n if it is the one that a submission replaces, and reports
 // whether it did. The repeat of a batch finds the new sequence, and so replaces nothing.
 func (p *planner) replace(n int, r *protocol.Replacement, plan *Plan) bool {

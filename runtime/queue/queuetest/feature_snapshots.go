@@ -17,7 +17,7 @@ func (f *fixture) useDefaults() {
 	})
 }
 
-// features each store a job with the id, and use one feature that the first release would ignore.
+// features each store a job with the id, and use one feature.
 var features = []struct {
 	name string
 	use  func(f *fixture, id string)
@@ -37,32 +37,6 @@ var features = []struct {
 }
 
 var featureSnapshots = needing(protocol.AllCapabilities, []scenario{
-	{"only a feature that a flow opts into raises the format, also by an import", func(f *fixture) {
-		if _, ok := f.q.(queue.Versioned); !ok {
-			f.t.Skip("the format of this back-end does not change")
-		}
-		base := f.state.Format
-		check := func(what string, g *fixture, raised bool) {
-			format := as[queue.Versioned](g).CurrentFormat()
-			f.equal(what+" raises the format above that of large payloads", []bool{format > base, format > base+1}, []bool{raised, raised})
-			restored := g.emptyQueue()
-			restored.fails("importing", restored.restore(g.export(nil), nil), nil)
-			g.reopen()
-			restored.load()
-			f.equal("formats after "+what, []uint64{g.state.Format, restored.state.Format}, []uint64{format, format})
-		}
-		f.useDefaults()
-		check("the default", f, false)
-		for _, feature := range features {
-			g := f.emptyQueue()
-			feature.use(g, "a")
-			check(feature.name, g, true)
-		}
-		features[0].use(f, "delayed")
-		f.storeSized("large", protocol.BasePayloadBytes+1)
-		f.reopen()
-		f.equal("a large payload lowers the format", f.state.Format <= base+1, false)
-	}},
 	{"an export carries every feature", func(f *fixture) {
 		ids := f.useEveryFeature()
 		all := func(f *fixture) (all []any) {

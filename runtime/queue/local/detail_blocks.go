@@ -7,9 +7,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// The first release refuses an entry that holds ledger.Details. Until the queue has FormatJobFeatures,
-// the submitter and the end of a back-off therefore go into attachments. Nearly every job has a
-// submitter, and a record for each would cost a sixth of the queue's time, so neighbours share one.
+// Formats 2 and 3 keep the submitter and the end of a back-off outside the entry, in an attachment that
+// neighbours share. A file of any format can still have such blocks. An entry takes its details over
+// when it is next written.
 
 // blockJobs is how many consecutive sequences share an attachment.
 const blockJobs = 64
@@ -114,19 +114,17 @@ func (t *table) readDetails(e *ledger.Entry) {
 	t.details.complete(e, t.attachment)
 }
 
-// putDetails changes the cached block, which flushDetails writes to the tree.
-func (t *table) putDetails(seq int64, slot detailsSlot) {
+// clearDetails empties a slot of the cached block, which flushDetails writes to the tree.
+func (t *table) clearDetails(seq int64) {
 	b := &t.details
 	number, i := blockOf(seq)
 	if number != b.number {
 		t.flushDetails()
 		b.load(number, t.attachment)
 	}
-	if b.slots == nil && slot.details != nil {
-		b.slots = make([]detailsSlot, blockJobs)
-	}
-	if len(b.slots) > 0 && !b.slots[i].equal(slot) {
-		b.slots[i], b.dirty = slot, true
+	if b.slots != nil && b.slots[i].details != nil {
+		b.slots[i] = detailsSlot{}
+		b.dirty = true
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Release f4f183ce refuses a line without a member that it knows, and ignores the other members. A
-// line of metadata therefore also has a result, which that release imports and then trims.
+// The export format gives each line of metadata a result too, because a reader may refuse a line
+// without a member that it knows. See docs/reference/export-format.md.
 
 // placeholderResult returns the result for the nth line of metadata. It is empty and long expired.
 func placeholderResult(n int) *resultLine {
