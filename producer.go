@@ -20,7 +20,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
-	"github.com/workpulling/workpulling/runtime/store"
 	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
@@ -146,8 +145,9 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	if p.listener != nil {
 		listeningSince = time.Now() //nolint:forbidigo // the endpoint runs on the real clock
 	}
+	_, shared := opened.(queue.Shared)
 	p.endpoint = endpoint.NewProducer(endpoint.ProducerOptions{
-		Config: config, Queue: opened, Owner: p.Address(), Shared: store.From(opened).Shared(), Log: options.Logger,
+		Config: config, Queue: opened, Owner: p.Address(), Shared: shared, Log: options.Logger,
 		Intake:  delivery.SetIntake{Open: true, Dispatch: true},
 		Credits: options.MaxPending, CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnFailed:       func(f delivery.Failed) { p.failed <- f },

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // joinTimeout bounds the wait for the jobs that are on their way into a batch.
@@ -111,7 +110,7 @@ func (t *Tracker) resultsOfOtherBatches(ctx context.Context, s Submission) map[s
 	if len(ids) == 0 {
 		return nil
 	}
-	results, _ := t.options.Queue.ReadResults(ctx, ids, store.WithoutBodies)
+	results, _ := t.options.Queue.ReadResults(ctx, ids, queue.WithoutBodies)
 	kept := map[string]bool{}
 	for i, result := range results {
 		kept[ids[i]] = result.StoreSeq == x.locate(ids[i]).Sequence && result.Omitted == ""

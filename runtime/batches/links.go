@@ -83,9 +83,7 @@ func (t *Tracker) OldestLink() (id string, createdAt time.Time) {
 func (t *Tracker) NeededAge(ctx context.Context) (time.Duration, error) {
 	if !t.loaded() {
 		err := t.Flush(ctx) // which loads the links even if it cannot write
-		if errors.Is(err, errors.ErrUnsupported) {
-			return 0, nil
-		} else if !t.loaded() {
+		if !t.loaded() {
 			return 0, errors.Join(errNotLoaded, err)
 		}
 	}

@@ -3,7 +3,6 @@ package batches
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"path"
 	"strings"
@@ -15,15 +14,6 @@ import (
 
 // afterAll sorts after the rest of every key.
 const afterAll = "\U0010FFFF"
-
-// Supported returns an error that wraps errors.ErrUnsupported if the queue cannot keep batches.
-func (t *Tracker) Supported(ctx context.Context) error {
-	_, err := t.options.Queue.ReadMetadata(ctx, nil)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return fmt.Errorf("the flow's queue cannot keep batches: %w", err)
-	}
-	return err
-}
 
 // read starts a transaction that is not committed. Its counts are current unless the queue refuses
 // writes, when a batch must still be listed and cancelled to make room.

@@ -1,7 +1,6 @@
 package batches
 
 import (
-	"errors"
 	"maps"
 	"slices"
 
@@ -155,7 +154,7 @@ func (x *transaction) refreshForgotten(m membership, c change) {
 	}
 	state := StatusUnknown
 	switch result, ok, err := x.options.Queue.ReadResult(x.ctx, m.ID); {
-	case err != nil && !errors.Is(err, errors.ErrUnsupported):
+	case err != nil:
 		x.err = err
 	case ok && result.StoreSeq >= m.Sequence:
 		m.Sequence, state = result.StoreSeq, queue.StatusConfirmed

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 const (
@@ -115,10 +114,8 @@ func (x *transaction) kept(refs []queue.JobRef) map[queue.JobRef]bool {
 	if len(ids) == 0 || x.err != nil {
 		return kept
 	}
-	results, err := x.options.Queue.ReadResults(x.ctx, ids, store.WithoutBodies)
-	if !errors.Is(err, errors.ErrUnsupported) {
-		x.err = err
-	}
+	results, err := x.options.Queue.ReadResults(x.ctx, ids, queue.WithoutBodies)
+	x.err = err
 	for _, result := range results {
 		kept[result.JobRef] = result.MessageID != ""
 	}

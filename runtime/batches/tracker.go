@@ -12,21 +12,11 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
-
-// Queue is what a Tracker needs of a queue.
-type Queue interface {
-	queue.MetadataKeeper
-	queue.Inspector
-	queue.ResultKeeper
-	store.ResultReader
-	Lookup(ctx context.Context, messageID string) (queue.JobState, bool, error)
-}
 
 // Options configure a Tracker. All are required.
 type Options struct {
-	Queue Queue
+	Queue queue.FeatureQueue
 	// Epoch returns that of the newest load, or 0 before the first.
 	Epoch func() queue.Epoch
 	// Storing reports whether a submission with one of the ids may still be written.

@@ -55,7 +55,7 @@ func (j *job) returnCancelAudit() {
 
 // cancel takes a request to cancel jobs.
 func (s *settler) cancel(now Now, ev CancelRequested) {
-	if s.phase != PhaseRunning || !s.capabilities.Has(protocol.CanCancel) {
+	if s.phase != PhaseRunning || !s.hasFeatures {
 		return
 	}
 	line := &auditLine{text: ev.Audit}
@@ -185,7 +185,7 @@ func (s *bindingSet) sendCancels(b *binding) {
 
 // runNow ends the delay of a job, its wait for a second sound worker, and its wait for a turn in a pause.
 func (s *settler) runNow(now Now, ev RunNowRequested) {
-	if s.phase != PhaseRunning || !s.capabilities.Has(protocol.CanSchedule) {
+	if s.phase != PhaseRunning || !s.hasFeatures {
 		return
 	}
 	j := s.jobs.find(ev.Ref)

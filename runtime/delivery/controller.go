@@ -137,7 +137,7 @@ func (c *Controller) GrantToUnblock(now Now, conn ConnID, job protocol.Job, r *p
 	}
 	// A refused job would leave its token to any other.
 	earlier := c.jobs.find(queue.JobRef{MessageID: job.MessageID, StoreSeq: r.StoreSeq})
-	wouldBeTaken := in.open && in.canReplace && job.Validate(c.cfg.MaxPayloadBytes) == nil && c.settler.mustWait(earlier, r) == ""
+	wouldBeTaken := in.open && in.hasFeatures && job.Validate(c.cfg.MaxPayloadBytes) == nil && c.settler.mustWait(earlier, r) == ""
 	if !wouldBeTaken || e.room() <= 0 || c.writes.withholdsCredit() || !c.takes() {
 		return false
 	}

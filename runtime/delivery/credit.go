@@ -117,7 +117,7 @@ func (c *credit) grantTo(now Now, e *endpoint, n int) {
 }
 
 func (c *credit) announce(e *endpoint) {
-	c.toProducer(e.conn, protocol.RequestNext{Session: c.session, UpTo: e.upTo, Capabilities: c.capabilities})
+	c.toProducer(e.conn, protocol.RequestNext{Session: c.session, UpTo: e.upTo, Capabilities: c.capabilities()})
 }
 
 func (c *credit) armRepeat(now Now, e *endpoint, wait time.Duration) {

@@ -18,8 +18,8 @@ type env struct {
 	session string
 	epoch   queue.Epoch
 	cursor  int64
-	// capabilities are those of the queue.
-	capabilities protocol.Capabilities
+	// hasFeatures is set once a queue.FeatureQueue has been loaded.
+	hasFeatures bool
 	// started is the wall time at Now 0; see ClockSet.
 	started time.Time
 	// now is the time of the latest event.
@@ -106,3 +106,11 @@ func meanBackoffs(wait protocol.Backoff, first, last int) float64 {
 
 // slower is the idle back-off of every repeating timer.
 func slower(d time.Duration) time.Duration { return min(d+d/2, max(d, maxBackoff)) }
+
+// capabilities returns what the producer announces to workers, clients and the operator.
+func (e *env) capabilities() protocol.Capabilities {
+	if e.hasFeatures {
+		return protocol.AllCapabilities
+	}
+	return 0
+}

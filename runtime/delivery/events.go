@@ -39,9 +39,11 @@ type (
 	// Loaded answers LoadQueue. It carries the rows either in Rows, at about 100 bytes each, or in
 	// Packed, which the Controller takes over. If Packed is set, Rows is ignored.
 	Loaded struct {
-		Op     OpID
-		Epoch  queue.Epoch
-		State  queue.State
+		Op    OpID
+		Epoch queue.Epoch
+		State queue.State
+		// Plain says that the queue is no queue.FeatureQueue.
+		Plain  bool
 		Rows   []queue.Row
 		Err    error
 		Packed *PackedRows

@@ -45,7 +45,7 @@ func (r *run) addHistory(s *protocol.Settlement) {
 
 // historySettings returns what the flow wants and its queue can keep.
 func (e *env) historySettings() history.Settings {
-	if !e.capabilities.Has(protocol.CanInspect) {
+	if !e.hasFeatures {
 		return history.Settings{}
 	}
 	return e.cfg.History

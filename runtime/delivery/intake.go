@@ -20,13 +20,12 @@ type intake struct {
 	// beginReplacement is the settler's, which comes later among the Controller's parts.
 	beginReplacement func(*protocol.Produced) (*replacement, string)
 
-	canReplace bool // see queue.State
-	open       bool // see SetIntake
-	credit     credit
-	replies    pendingReplies
-	endpoints  map[ConnID]*endpoint
-	ordered    []*endpoint // in the order of attachment
-	storing    int         // submissions taken and not stored yet
+	open      bool // see SetIntake
+	credit    credit
+	replies   pendingReplies
+	endpoints map[ConnID]*endpoint
+	ordered   []*endpoint // in the order of attachment
+	storing   int         // submissions taken and not stored yet
 	// storingByKey has those of them that count against KeyMaxJobs.
 	storingByKey map[protocol.KeyHash]int
 	// Nothing else refers to a spare handshake: the write batcher drops it when it is stored,
@@ -198,7 +197,7 @@ func (in *intake) produced(now Now, e *endpoint, m protocol.Produced, digest que
 	if key != 0 {
 		in.storingByKey[key]++
 	}
-	if in.capabilities.Has(protocol.CanInspect) {
+	if in.hasFeatures {
 		h.submitter = m.Submitter
 	}
 	e.set(m.Token, h)
@@ -222,10 +221,10 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 	if err := m.Job.Validate(in.cfg.MaxPayloadBytes); err != nil {
 		return protocol.RefusedInvalid, err.Error(), 0
 	}
-	if m.Schedule != nil && !in.capabilities.Has(protocol.CanSchedule) {
+	if m.Schedule != nil && !in.hasFeatures {
 		return protocol.RefusedUnsupported, "the flow's queue does not support scheduling options", 0
 	}
-	if m.Replaces != nil && !in.canReplace {
+	if m.Replaces != nil && !in.hasFeatures {
 		return protocol.RefusedUnsupported, "the flow's queue cannot replace jobs", 0
 	}
 	return "", "", 0

@@ -9,7 +9,7 @@ import (
 
 // resultLimit returns the size of the largest result that is kept, or 0 if none is.
 func (e *env) resultLimit() int {
-	if !e.capabilities.Has(protocol.CanKeepResults) {
+	if !e.hasFeatures {
 		return 0
 	}
 	return min(e.cfg.MaxResultBytes, protocol.MaxResultBytes)
@@ -18,7 +18,7 @@ func (e *env) resultLimit() int {
 func (e *env) keepsResults() bool { return e.resultLimit() > 0 }
 
 func (e *env) keepsCallbacks() bool {
-	return e.cfg.Callbacks && e.capabilities.Has(protocol.CanCallBack)
+	return e.cfg.Callbacks && e.hasFeatures
 }
 
 // resultOf returns what is stored of a successful attempt's answer. If that is nil, reason may say why.
@@ -68,7 +68,7 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 	firstSuccess := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0
 	recordsSuccesses := s.keepsResults() || s.cfg.History.Any()
 	plain := firstSuccess && !recordsSuccesses
-	if plain || !s.capabilities.Has(protocol.CanInspect) {
+	if plain || !s.hasFeatures {
 		return
 	}
 	attempt := queue.Attempt{

@@ -218,7 +218,7 @@ func TestPlainSuccessWritesOnlyItsConfirm(t *testing.T) {
 
 func TestQueueWithoutCapabilitiesGetsNoOptionalPart(t *testing.T) {
 	w := newWorld(t, keepOutcomes)
-	w.ctl.capabilities = 0
+	w.ctl.hasFeatures = false
 	a := w.worker("a", nil)
 	w.producer(10).submit(newJob("1"))
 	w.cancel("1")

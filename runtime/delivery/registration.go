@@ -123,7 +123,7 @@ func (ws *workerStreams) acknowledge(now Now, b *binding, claims []protocol.Clai
 	ws.toWorker(b.conn.conn, protocol.RegistrationAck{
 		Session: ws.session, Nonce: b.nonce, BindingID: b.id, Secret: b.secret, NextSeq: b.slots.First(), Window: b.window,
 		Heartbeat: b.heartbeat, Deadline: b.deadline, Epoch: ws.regression.advertisedEpoch(), Queue: ws.regression.queueName, Adopted: adopted,
-		Watermark: ws.regression.watermark(), Capabilities: ws.capabilities,
+		Watermark: ws.regression.watermark(), Capabilities: ws.capabilities(),
 	})
 	ws.bindings.repeatCancels(b)
 	ws.tellClaimsEnded(b, ended)

@@ -49,7 +49,7 @@ func (s *settler) report(now Now, b *binding, m protocol.JobReport) {
 	}
 	switch {
 	case m.CheckpointID == 0: // the report has no checkpoint
-	case !s.capabilities.Has(protocol.CanCheckpoint):
+	case !s.hasFeatures:
 		s.ackCheckpoint(b, m.CheckpointID, protocol.RefusedUnsupported)
 	case r.latest != nil && m.CheckpointID <= r.latest.id: // a repeat, or overtaken by a newer one
 		if r.latest.answered {

@@ -627,7 +627,7 @@ func TestStrictKeysHoldThroughRandomFaults(t *testing.T) {
 
 func TestOptionsAreRefusedIfTheQueueCannotStoreThem(t *testing.T) {
 	w := newWorld(t, nil)
-	w.ctl.capabilities &^= protocol.CanSchedule
+	w.ctl.hasFeatures = false
 	p := w.producer(10)
 	p.submit(optionJob("1", "key=k"), newJob("2"))
 	w.equal("announced", p.grants[0].Capabilities.Has(protocol.CanSchedule), false)

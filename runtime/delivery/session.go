@@ -25,7 +25,7 @@ func (c *Controller) loaded(now Now, ev Loaded) {
 	alone := ev.Epoch == c.epoch+1 // nobody else has loaded the queue since
 	c.epoch = ev.Epoch
 	c.cursor = ev.State.Cursor
-	c.capabilities = ev.State.Capabilities
+	c.hasFeatures = !ev.Plain
 	c.phase = PhaseRunning
 	c.session = c.random.ID()
 	c.tickets.rekey(ev.State.Secret)
@@ -37,7 +37,6 @@ func (c *Controller) loaded(now Now, ev Loaded) {
 	c.recovery.restore(now, rows, ev.State, alone)
 	c.pacer.beginSession()
 	c.barrier.beginSession(now, ev.State.Workers, c.pods)
-	c.intake.canReplace = ev.State.CanReplace
 	c.intake.beginSession()
 	c.streams.answerWaiting(now)
 }

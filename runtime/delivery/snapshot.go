@@ -71,7 +71,7 @@ func (c *Controller) Snapshot(s *Stats) {
 		Startable:             c.startable(),
 		BlockedKeys:           c.jobs.backlog.KeyCounts().BlockedKeys,
 		FullKeys:              c.jobs.backlog.KeyCounts().FullKeys,
-		Capabilities:          c.capabilities,
+		Capabilities:          c.capabilities(),
 		LoadFailing:           c.loader.failing,
 		CreditWithheld:        c.writes.withholdsCredit(),
 		QueueError:            c.queueError(),

@@ -56,7 +56,7 @@ func (d *dispatcher) creditStall() string {
 
 // capabilityStall explains limits that cannot hold, because the queue stores no keys.
 func (d *dispatcher) capabilityStall() string {
-	if d.capabilities.Has(protocol.CanSchedule) || !d.cfg.StrictKeys && d.cfg.KeyConcurrency == 0 {
+	if d.hasFeatures || !d.cfg.StrictKeys && d.cfg.KeyConcurrency == 0 {
 		return ""
 	}
 	return "spec.keys has no effect, because the flow's queue does not support scheduling"

@@ -81,7 +81,7 @@ type Stats struct {
 	DelayReason string
 	// HistoryLoss says why a log or input was dropped within the last minute, or is 0.
 	HistoryLoss history.Loss
-	// Capabilities are those of the queue.
+	// Capabilities are all once a queue.FeatureQueue has been loaded, and otherwise none.
 	Capabilities protocol.Capabilities
 
 	// BacklogMaxJobs and BacklogMaxBytes are the configured bounds of the backlog.

@@ -34,7 +34,7 @@ func (j *job) taskName() (name string, known bool) {
 // scheduleOf returns the options that a submission is stored with; see ControllerConfig.KeyByType.
 func (in *intake) scheduleOf(m *protocol.Produced) *protocol.Schedule {
 	hasKey := m.Schedule != nil && m.Schedule.Key != ""
-	if !in.cfg.KeyByType || hasKey || !in.capabilities.Has(protocol.CanSchedule) {
+	if !in.cfg.KeyByType || hasKey || !in.hasFeatures {
 		return m.Schedule
 	}
 	key := tasks.Clip(cloudevents.TypeOf(m.Job.Headers))

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
 )
@@ -185,7 +184,7 @@ func (s *settler) retryAfter(now Now, j *job, why waits.Reason, wait time.Durati
 }
 
 func (s *settler) storeNotBefore(j *job, at Now) {
-	if s.capabilities.Has(protocol.CanSchedule) {
+	if s.hasFeatures {
 		j.pending().notBefore = s.wall(at)
 		s.writes.queueParts(j)
 	}

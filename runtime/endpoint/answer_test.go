@@ -40,7 +40,7 @@ func TestEverySubmissionIsAnsweredInTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			q := &faultyQueue{WorkQueue: memoryQueue(t)}
+			q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 			f := newFlow(t, q)
 			f.options.OperationTimeout, f.options.Config.QueueAttempts = 200*time.Millisecond, 2
 			f.start(t)
@@ -66,7 +66,7 @@ func TestEverySubmissionIsAnsweredInTime(t *testing.T) {
 				return one.stored.Load() == 1
 			}
 			allAcknowledged := func() bool {
-				orphans, err := q.WorkQueue.(queue.OrphanKeeper).ListOrphans(t.Context(), time.Now().Add(time.Hour), 0, 100)
+				orphans, err := q.ListOrphans(t.Context(), time.Now().Add(time.Hour), 0, 100)
 				return err == nil && len(orphans) == 0
 			}
 			eventually(t, "both ways are open", func() bool { return takes(f.producer, 0) && takes(client, 1) })

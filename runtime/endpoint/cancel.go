@@ -25,7 +25,7 @@ type jobRequests struct {
 }
 
 func (r *jobRequests) cancel(ctx context.Context, ref queue.JobRef, audit string) (Cancellation, error) {
-	if err := r.queue.require(protocol.CanCancel); err != nil {
+	if err := r.queue.require("cancelling"); err != nil {
 		return Cancellation{}, err
 	}
 	var state delivery.RequestState
@@ -41,7 +41,7 @@ func (r *jobRequests) cancel(ctx context.Context, ref queue.JobRef, audit string
 }
 
 func (r *jobRequests) forceCancel(ctx context.Context, ref queue.JobRef, audit string) (Cancellation, error) {
-	if err := r.queue.require(protocol.CanCancel); err != nil {
+	if err := r.queue.require("cancelling"); err != nil {
 		return Cancellation{}, err
 	}
 	var holder delivery.Holder // as of the request, because the job may end before the answer
@@ -79,7 +79,7 @@ func refuseForce(holder delivery.Holder) error {
 }
 
 func (r *jobRequests) runNow(ctx context.Context, ref queue.JobRef, audit string) error {
-	if err := r.queue.require(protocol.CanSchedule); err != nil {
+	if err := r.queue.require("scheduling"); err != nil {
 		return err
 	}
 	// Within a session the request is made once: the job may run, fail and be delayed again.
@@ -99,7 +99,7 @@ func (r *jobRequests) runNow(ctx context.Context, ref queue.JobRef, audit string
 }
 
 func (r *jobRequests) retryEach(ctx context.Context, refs []queue.JobRef, audit string) (int, error) {
-	if err := r.queue.require(protocol.CanSchedule); err != nil {
+	if err := r.queue.require("scheduling"); err != nil {
 		return 0, err
 	}
 	refs = slices.Clone(refs)
@@ -168,7 +168,7 @@ func (r *jobRequests) cancelPage(ctx context.Context, q JobQuery, audit string) 
 	if q.State != "" && q.State != queue.StatusStored && !isPhase(q.State) {
 		return BulkCancellation{}, fmt.Errorf("%w: state %q is not %s or one of %v", protocol.ErrInvalid, q.State, queue.StatusStored, jobPhases)
 	}
-	if err := r.queue.require(protocol.CanCancel); err != nil {
+	if err := r.queue.require("cancelling"); err != nil {
 		return BulkCancellation{}, err
 	}
 	q.Limit = min(cmp.Or(max(q.Limit, 0), maxCancelPage), maxCancelPage)
@@ -188,7 +188,7 @@ func (r *jobRequests) cancelPage(ctx context.Context, q JobQuery, audit string) 
 }
 
 func (r *jobRequests) cancelEach(ctx context.Context, all []queue.JobRef, audit string) (done BulkCancellation, err error) {
-	if err := r.queue.require(protocol.CanCancel); err != nil {
+	if err := r.queue.require("cancelling"); err != nil {
 		return done, err
 	}
 	refs := slices.Clone(all)

@@ -313,6 +313,8 @@ func TestQueueWithoutCapabilitiesRefusesByName(t *testing.T) {
 		_, errs["cancel"] = p.Cancel(ctx, refOf(0), "")
 		_, errs["inspection"] = p.ListJobs(ctx, endpoint.JobQuery{State: "running"})
 		_, errs["results"] = p.Result(ctx, refOf(0).MessageID)
+		_, errs["orphans"] = p.ListOrphans(ctx, 0, 1)
+		_, errs["audit"] = p.ListAudit(ctx, 0, 1)
 		for name, err := range errs {
 			failsWith(t, name, err, errors.ErrUnsupported)
 			gives(t, "named in "+err.Error(), true)(strings.Contains(err.Error(), name), nil)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestAStreamKeepsItsCreditsThroughAStandbyAndARecovery(t *testing.T) {
-	q := &faultyQueue{WorkQueue: memoryQueue(t)}
+	q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 	f := newFlow(t, q)
 	f.start(t)
 	f.settled(t)

@@ -208,7 +208,7 @@ func (d *deadLetters) rowOf(ctx context.Context, ref queue.JobRef) (queue.Row, e
 		return queue.Row{}, queue.ErrNotFound
 	}
 	row := queue.Row{JobRef: ref, PayloadBytes: len(jobs[0].Payload), Accepted: state.Accepted, Attempts: state.Attempts}
-	if d.queue.require(protocol.CanInspect) == nil { // without its key, the job would run beside its successors
+	if d.queue.HasFeatures() { // without its key, the job would run beside its successors
 		var details queue.JobDetails
 		details, _, err = d.queue.Inspect(ctx, ref.MessageID)
 		row.Schedule = details.Schedule

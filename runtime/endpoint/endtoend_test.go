@@ -14,7 +14,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/memory"
 )
 
-func memoryQueue(t *testing.T) queue.WorkQueue {
+func memoryQueue(t *testing.T) queue.FeatureQueue {
 	t.Helper()
 	q, err := memory.New(memory.Options{DeduplicationWindow: time.Hour})
 	if err != nil {
@@ -24,7 +24,7 @@ func memoryQueue(t *testing.T) queue.WorkQueue {
 	return q
 }
 
-func localQueue(t *testing.T, dir string) queue.WorkQueue {
+func localQueue(t *testing.T, dir string) queue.FeatureQueue {
 	t.Helper()
 	q, err := local.Open(t.Context(), local.Options{Dir: dir, FlowUID: "uid", DeduplicationWindow: time.Hour})
 	if err != nil {

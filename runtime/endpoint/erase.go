@@ -2,11 +2,8 @@ package endpoint
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // Erase removes the history and the result of a settled job, and keeps its id. audit records who did it
@@ -17,9 +14,6 @@ func (p *Producer) Erase(ctx context.Context, ref queue.JobRef, audit string) er
 	epoch, err := p.awaitLastWrite(ctx, ref)
 	if err == nil {
 		err = p.queue.Erase(ctx, epoch, ref, audit)
-	}
-	if errors.Is(err, store.ErrNotImplemented) {
-		return fmt.Errorf("%w: nothing was erased, because the flow's queue does not implement queue.Eraser", errors.ErrUnsupported)
 	}
 	return queueError("erasing a job", err)
 }

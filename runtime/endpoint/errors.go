@@ -77,11 +77,9 @@ func queueError(doing string, err error) error {
 		return nil
 	case errors.Is(err, queue.ErrNotFound):
 		return ErrNotFound
+	case errors.Is(err, errors.ErrUnsupported):
+		return fmt.Errorf("%s: %w", doing, err)
 	default:
 		return fmt.Errorf("%w: %s: %w", ErrUnavailable, doing, err)
 	}
-}
-
-func unsupported(capability protocol.Capabilities) error {
-	return fmt.Errorf("%w: the flow's queue lacks the capability %q", errors.ErrUnsupported, capability)
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
-	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // queueExecutor runs operations of the queue outside the loop. The Controller keeps at most one
@@ -84,7 +84,7 @@ func (p *Producer) load(a delivery.LoadQueue) {
 		defer p.executor.loadProgress.Store(nil)
 		var stored ages
 		visited := 0
-		state, epoch, err := p.queue.Load(loadprogress.With(ctx, advance), p.options.Owner, func(row queue.Row) error {
+		state, epoch, err := p.queue.Load(store.WithProgress(ctx, advance), p.options.Owner, func(row queue.Row) error {
 			rows.Add(row)
 			p.queue.occurrences.add(row.JobRef, false)
 			stored.add(row.StoreSeq, row.StoredAt)
@@ -97,11 +97,11 @@ func (p *Producer) load(a delivery.LoadQueue) {
 		if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 			err = fmt.Errorf("%w, for %s: %w", errStalled, timeout, err)
 		}
-		return delivery.Loaded{Op: a.Op, Epoch: epoch, State: state, Packed: rows, Err: err}, func() {
+		return delivery.Loaded{Op: a.Op, Epoch: epoch, State: state, Plain: !p.queue.HasFeatures(), Packed: rows, Err: err}, func() {
 			if err != nil {
 				return
 			}
-			p.queue.setLoaded(epoch, state.Capabilities)
+			p.queue.setLoaded(epoch)
 			p.queueChanged.raise()
 			p.wakeCallbacks()
 			p.lost, p.format = state.Lost, state.Format

@@ -19,7 +19,7 @@ import (
 // A fenced writer fails once, stays up, refuses and says why; a new endpoint recovers it under a new epoch (B-070, B-234, B-237).
 func TestFencedFlowFailsOnceAndRecovers(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
-		q := &faultyQueue{WorkQueue: memoryQueue(t)}
+		q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		failures := make(chan delivery.Failed, 10)
 		f.options.OnFailed = func(failed delivery.Failed) { failures <- failed }
@@ -66,7 +66,7 @@ func TestFencedFlowFailsOnceAndRecovers(t *testing.T) {
 // A queue that hangs for a while costs nothing: submissions that got no answer are stored under their ids once it is back (B-239).
 func TestHangingQueueIsSurvived(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
-		q := &faultyQueue{WorkQueue: memoryQueue(t)}
+		q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		f.options.OperationTimeout = 100 * time.Millisecond
 		f.start(t)
@@ -95,7 +95,7 @@ func TestHangingQueueIsSurvived(t *testing.T) {
 
 // A decision about a dead letter that is written after its person was told that the outcome is not known is carried out.
 func TestLateRedriveRuns(t *testing.T) {
-	q := &faultyQueue{WorkQueue: memoryQueue(t)}
+	q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 	f := newFlow(t, q)
 	f.options.OperationTimeout = 50 * time.Millisecond
 	f.start(t)
@@ -126,7 +126,7 @@ func TestLateRedriveRuns(t *testing.T) {
 
 // A decision whose answer is lost has happened or not; either way the controller learns of it without a load.
 func TestDecisionWithALostAnswerIsCarriedOut(t *testing.T) {
-	q := &faultyQueue{WorkQueue: memoryQueue(t)}
+	q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 	f := newFlow(t, q)
 	f.start(t)
 	c := newCrew()
@@ -160,7 +160,7 @@ func TestDecisionWithALostAnswerIsCarriedOut(t *testing.T) {
 }
 
 // damagedQueue cannot read the row of any dead letter.
-type damagedQueue struct{ queue.WorkQueue }
+type damagedQueue struct{ queue.FeatureQueue }
 
 func (damagedQueue) Drop(context.Context, queue.Epoch, queue.JobRef, string) error {
 	return fmt.Errorf("%w: a damaged row", queue.ErrConflict)
@@ -182,7 +182,7 @@ func TestDecisionAboutADamagedRowEnds(t *testing.T) {
 // twoLetters is a flow whose two jobs are dead letters, over a queue that can be told to fail, and the first of them.
 func twoLetters(t *testing.T) (*flow, *faultyQueue, queue.JobRef) {
 	t.Helper()
-	q := &faultyQueue{WorkQueue: memoryQueue(t)}
+	q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 	f := newFlow(t, q)
 	f.start(t)
 	newCrew().join(t, f, "w0", func(context.Context, protocol.Delivery) endpoint.Result {
@@ -304,7 +304,7 @@ func TestOneDecisionAtATime(t *testing.T) {
 
 // Loads are retried until one succeeds; meanwhile submitters are told to come back (B-235).
 func TestLoadIsRetried(t *testing.T) {
-	q := &faultyQueue{WorkQueue: memoryQueue(t), load: errors.New("no volume")}
+	q := &faultyQueue{FeatureQueue: memoryQueue(t), load: errors.New("no volume")}
 	f := newFlow(t, q)
 	f.start(t)
 	job := jobNamed("early")
@@ -321,7 +321,7 @@ func TestLoadIsRetried(t *testing.T) {
 // A caller that goes away does not keep its credit: its job is stored, or not, and the token comes back.
 func TestCallersThatGoAwayLeakNoCredit(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
-		q := &faultyQueue{WorkQueue: memoryQueue(t)}
+		q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		f.options.Credits = 4
 		f.start(t)

@@ -10,7 +10,7 @@ import (
 
 // faultyQueue fails or holds operations on demand.
 type faultyQueue struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 
 	mu    sync.Mutex
 	apply error
@@ -58,7 +58,7 @@ func (q *faultyQueue) Lookup(ctx context.Context, messageID string) (queue.JobSt
 	if blind {
 		return queue.JobState{}, false, errLostAnswer
 	}
-	return q.WorkQueue.Lookup(ctx, messageID)
+	return q.FeatureQueue.Lookup(ctx, messageID)
 }
 
 func (q *faultyQueue) set(apply, load error) {
@@ -95,7 +95,7 @@ func (q *faultyQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.
 	if err != nil && (q.hits == nil || q.hits(batch)) {
 		return queue.Result{}, err
 	}
-	result, err := q.WorkQueue.Apply(ctx, epoch, batch)
+	result, err := q.FeatureQueue.Apply(ctx, epoch, batch)
 	if len(batch.Confirms) > 0 && len(batch.Stores)+len(batch.Accepts)+len(batch.DeadLetters)+len(batch.Attempts) == 0 {
 		if lost := q.loses(); lost != nil {
 			return queue.Result{}, lost
@@ -111,7 +111,7 @@ func (q *faultyQueue) Load(ctx context.Context, owner string, visit func(queue.R
 	if err != nil {
 		return queue.State{}, 0, err
 	}
-	return q.WorkQueue.Load(ctx, owner, visit)
+	return q.FeatureQueue.Load(ctx, owner, visit)
 }
 
 // Redrive happens also when its caller has given up, as a back-end may do.
@@ -127,7 +127,7 @@ func (q *faultyQueue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.
 			late = ctx.Err()
 		}
 	}
-	row, err := q.WorkQueue.Redrive(context.WithoutCancel(ctx), epoch, ref, audit)
+	row, err := q.FeatureQueue.Redrive(context.WithoutCancel(ctx), epoch, ref, audit)
 	if lost := q.loses(); lost != nil {
 		return queue.Row{}, lost
 	}
@@ -135,7 +135,7 @@ func (q *faultyQueue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.
 }
 
 func (q *faultyQueue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	err := q.WorkQueue.Drop(ctx, epoch, ref, audit)
+	err := q.FeatureQueue.Drop(ctx, epoch, ref, audit)
 	if lost := q.loses(); lost != nil {
 		return lost
 	}

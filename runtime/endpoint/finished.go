@@ -8,7 +8,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // This file adds to the queue's records what they lack: types, and the summaries of finished jobs.
@@ -114,7 +113,7 @@ func (jq *jobQueries) withResults(ctx context.Context, q JobQuery, found []summa
 	if len(matching) == 0 {
 		return nil, nil
 	}
-	results, err := jq.results.readMany(ctx, mapped(matching, func(j JobSummary) string { return j.MessageID }), store.WithoutBodies)
+	results, err := jq.results.readMany(ctx, mapped(matching, func(j JobSummary) string { return j.MessageID }), queue.WithoutBodies)
 	for i, result := range results {
 		if result.JobRef == matching[i].JobRef {
 			kept = append(kept, matching[i])

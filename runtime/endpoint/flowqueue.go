@@ -2,29 +2,26 @@ package endpoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
 	"github.com/workpulling/workpulling/runtime/batches"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/store"
 )
 
-// flowQueue is a Producer's store, with the epoch and the capabilities of its newest load. It is
-// safe for concurrent use.
+// flowQueue is a Producer's store, with the epoch of its newest load. It is safe for concurrent use.
 type flowQueue struct {
 	*store.Adapter
 	epoch          atomic.Uint64 // 0 before the first load
-	capabilities   atomic.Uint32
 	omittedResults atomic.Uint64 // results that the queue had no room for
 	batches        *batches.Tracker
 	tasks          *taskRecorder
 	occurrences    occurrenceSet
 }
 
-func (q *flowQueue) setLoaded(epoch queue.Epoch, capabilities protocol.Capabilities) {
-	q.capabilities.Store(uint32(capabilities)) // first, because readers check the epoch
+func (q *flowQueue) setLoaded(epoch queue.Epoch) {
 	q.epoch.Store(uint64(epoch))
 	q.batches.CheckAll()
 	q.tasks.summaries.ForgetUnwritten()
@@ -32,20 +29,17 @@ func (q *flowQueue) setLoaded(epoch queue.Epoch, capabilities protocol.Capabilit
 
 func (q *flowQueue) currentEpoch() queue.Epoch { return queue.Epoch(q.epoch.Load()) }
 
-func (q *flowQueue) currentCapabilities() (protocol.Capabilities, error) {
-	if q.currentEpoch() == 0 {
-		return 0, fmt.Errorf("%w: the queue is not loaded", ErrUnavailable)
-	}
-	return protocol.Capabilities(q.capabilities.Load()), nil
-}
+var errUnloaded = fmt.Errorf("%w: the queue is not loaded", ErrUnavailable)
 
-// require returns an error that wraps errors.ErrUnsupported if the queue lacks a capability.
-func (q *flowQueue) require(capability protocol.Capabilities) error {
-	announced, err := q.currentCapabilities()
-	if !q.Implements(capability) || err == nil && !announced.Has(capability) {
-		return unsupported(capability)
+// require refuses a job feature by name on a plain queue, and on any queue before its first load.
+func (q *flowQueue) require(feature string) error {
+	switch {
+	case !q.HasFeatures():
+		return fmt.Errorf("%w: the flow's queue keeps only plain jobs, and does not support %s", errors.ErrUnsupported, feature)
+	case q.currentEpoch() == 0:
+		return errUnloaded
 	}
-	return err
+	return nil
 }
 
 // findJob is Lookup with the errors of this package.

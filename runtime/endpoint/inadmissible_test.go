@@ -12,12 +12,12 @@ import (
 
 // wideQueue is read as a version with wider limits would read it: some jobs have headers that this version knows to be impossible.
 type wideQueue struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	odd map[string]map[string]string // by MessageID
 }
 
 func (q *wideQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
-	jobs, err := q.WorkQueue.ReadJobs(ctx, seqs)
+	jobs, err := q.FeatureQueue.ReadJobs(ctx, seqs)
 	for i := range jobs {
 		if headers, ok := q.odd[jobs[i].MessageID]; ok {
 			jobs[i].Headers = headers
@@ -29,7 +29,7 @@ func (q *wideQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job,
 // B-185, B-200 over a real stream: jobs that no worker of this version can admit run nowhere and end as dead letters, each
 // for itself. The jobs of the same frames run, and no worker loses its binding or its stream.
 func TestInadmissibleJobsHarmNothingElse(t *testing.T) {
-	q := &wideQueue{WorkQueue: memoryQueue(t), odd: map[string]map[string]string{
+	q := &wideQueue{FeatureQueue: memoryQueue(t), odd: map[string]map[string]string{
 		"job-00005": {"A": "capitals"},
 		"job-00015": {"utf-8": "\xff"},
 		"job-00025": {"long": strings.Repeat("x", protocol.MaxHeaderBytes+1)},

@@ -3,7 +3,6 @@ package endpoint
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -104,17 +103,15 @@ func (jq *jobQueries) addHeldAttempts(ctx context.Context, job *queue.JobDetails
 	return nil
 }
 
-// inspectQueue returns all that the queue keeps of a job. It asks the queue also before the first load
-// has announced the capabilities, because callers decide on the job's key and its submitter.
+// inspectQueue returns all that the queue keeps of a job. It asks the queue also before the first load,
+// because callers decide on the job's key and its submitter.
 func (jq *jobQueries) inspectQueue(ctx context.Context, messageID string) (queue.JobDetails, error) {
-	if !errors.Is(jq.queue.require(protocol.CanInspect), errors.ErrUnsupported) {
+	if jq.queue.HasFeatures() {
 		details, ok, err := jq.queue.Inspect(ctx, messageID)
 		if err == nil && !ok {
 			err = queue.ErrNotFound
 		}
-		if !errors.Is(err, errors.ErrUnsupported) {
-			return details, queueError("looking up a job", err)
-		}
+		return details, queueError("looking up a job", err)
 	}
 	state, err := jq.queue.findJob(ctx, messageID)
 	row := queue.Row{
@@ -154,7 +151,7 @@ func isPhase(state string) bool { return slices.Contains(jobPhases, delivery.Job
 
 // scanJobs lists jobs from the queue, which alone knows the finished ones.
 func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error) {
-	if err := jq.queue.require(protocol.CanInspect); err != nil {
+	if err := jq.queue.require("inspection"); err != nil {
 		return JobPage{}, err
 	}
 	ctx, cancel := jq.queue.WithTimeout(ctx)
@@ -287,7 +284,7 @@ func (jq *jobQueries) describeFinalStep(info *queue.JobInfo, blockedBy *string) 
 
 // describeEach asks the queue about the job that each item names.
 func describeEach[T any](ctx context.Context, q *flowQueue, items []T, seqOf func(T) int64) ([]queue.JobInfo, error) {
-	if err := q.require(protocol.CanInspect); err != nil || len(items) == 0 {
+	if err := q.require("inspection"); err != nil || len(items) == 0 {
 		return nil, err
 	}
 	infos, err := q.DescribeJobs(ctx, mapped(items, seqOf))

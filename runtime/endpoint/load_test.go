@@ -15,7 +15,7 @@ import (
 
 // longQueue holds many rows, and rests before each thousand of them.
 type longQueue struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	thousands int
 	rest      time.Duration
 }
@@ -34,7 +34,7 @@ func (q longQueue) Load(ctx context.Context, owner string, visit func(queue.Row)
 			return queue.State{}, 0, err
 		}
 	}
-	state, epoch, err := q.WorkQueue.Load(ctx, owner, visit)
+	state, epoch, err := q.FeatureQueue.Load(ctx, owner, visit)
 	state.Cursor = int64(q.thousands * 1000)
 	return state, epoch, err
 }

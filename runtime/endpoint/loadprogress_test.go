@@ -8,10 +8,10 @@ import (
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
 	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // slowlyOpenedQueue reports progress for two seconds before its first row.
@@ -19,7 +19,7 @@ type slowlyOpenedQueue struct{ longQueue }
 
 func (q slowlyOpenedQueue) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
 	for range 10 {
-		loadprogress.Report(ctx, "opening")
+		store.ReportProgress(ctx, "opening")
 		backoff.Sleep(ctx, 200*time.Millisecond)
 	}
 	return q.longQueue.Load(ctx, owner, visit)

@@ -23,7 +23,7 @@ import (
 func TestB284_APersistentErrorSaysLittle(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		var lines, tries, refusals atomic.Int64
-		q := &faultyQueue{WorkQueue: memoryQueue(t)}
+		q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		f.options.Log = funcr.New(func(_, args string) {
 			lines.Add(1)
@@ -68,7 +68,7 @@ func TestOnlyAFailureThatStopsTheFlowLogsTheRemedy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var logged atomic.Bool
 			failed := make(chan struct{})
-			q := &faultyQueue{WorkQueue: memoryQueue(t)}
+			q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 			f := newFlow(t, q)
 			f.options.HandOver = tt.handOver
 			f.options.OnFailed = func(delivery.Failed) { close(failed) }

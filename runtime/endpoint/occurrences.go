@@ -20,7 +20,7 @@ var errReservedID = fmt.Errorf("%w: ids that start with %s belong to the flow's 
 
 // Occurrences gives access to the jobs of schedules, for this module's sidecar.
 func (p *Producer) Occurrences() occurrences.Producer {
-	return occurrenceHost{p: p, MetadataKeeper: p.queue}
+	return occurrenceHost{p: p, FeatureQueue: p.queue}
 }
 
 // occurrenceSet has the occurrences that were loaded, stored or redriven, until they are seen to end.
@@ -66,7 +66,7 @@ func withoutOccurrences(accepts []queue.JobRef) []queue.JobRef {
 
 // occurrenceHost implements occurrences.Producer.
 type occurrenceHost struct {
-	queue.MetadataKeeper
+	queue.FeatureQueue
 	p *Producer
 }
 

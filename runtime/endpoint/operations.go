@@ -2,17 +2,22 @@ package endpoint
 
 import (
 	"context"
-	"errors"
 
 	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
-// Capabilities returns the queue's capabilities, or ErrUnavailable until it has been loaded.
+// Capabilities returns all capabilities, or none for a plain queue, or ErrUnavailable until the queue
+// has been loaded.
 func (p *Producer) Capabilities(context.Context) (protocol.Capabilities, error) {
-	return p.queue.currentCapabilities()
+	switch {
+	case p.queue.currentEpoch() == 0:
+		return 0, errUnloaded
+	case p.queue.HasFeatures():
+		return protocol.AllCapabilities, nil
+	}
+	return 0, nil
 }
 
 // Lookup finds a job by its id, settled ones within the deduplication window included; ErrNotFound otherwise.
@@ -61,8 +66,8 @@ func (p *Producer) RetryEach(ctx context.Context, refs []queue.JobRef, audit str
 	return p.requests.retryEach(ctx, refs, audit)
 }
 
-// Inspect returns all that is known about a job; ErrNotFound as for Lookup. If the queue lacks
-// protocol.CanInspect, it returns what Lookup knows.
+// Inspect returns all that is known about a job; ErrNotFound as for Lookup. For a plain queue,
+// it returns what Lookup knows.
 func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, error) {
 	return p.queries.inspect(ctx, messageID)
 }
@@ -143,7 +148,7 @@ func (p *Producer) Drop(ctx context.Context, ref queue.JobRef, audit string) err
 }
 
 // ListOrphans returns at most limit orphans with a store sequence above after, ascending.
-func (p *Producer) ListOrphans(ctx context.Context, after int64, limit int) ([]queue.Orphan, error) {
+func (p *Producer) ListOrphans(ctx context.Context, after int64, limit int) ([]queue.JobInfo, error) {
 	return p.orphans.list(ctx, after, limit)
 }
 
@@ -157,9 +162,6 @@ func (p *Producer) AcceptOrphan(ctx context.Context, ref queue.JobRef, audit str
 // ListAudit returns at most limit lines of the audit trail with a number above after, ascending.
 func (p *Producer) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
 	lines, err := p.queue.ListAudit(ctx, after, limit)
-	if errors.Is(err, store.ErrNotImplemented) {
-		err = errors.New("this queue keeps none")
-	}
 	return lines, queueError("reading the audit trail", err)
 }
 
@@ -189,7 +191,7 @@ func (p *Producer) Results(ctx context.Context, messageIDs []string, maxBytes in
 // ListCallbacks returns at most limit undelivered outcomes with a number above after, ascending, and
 // how many there are in all.
 func (p *Producer) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
-	if err := p.queue.require(protocol.CanCallBack); err != nil {
+	if err := p.queue.require("callbacks"); err != nil {
 		return nil, 0, err
 	}
 	callbacks, pending, err := p.queue.ListCallbacks(ctx, after, limit)
@@ -198,7 +200,7 @@ func (p *Producer) ListCallbacks(ctx context.Context, after int64, limit int) ([
 
 // RemoveCallbacks forgets outcomes that have been delivered.
 func (p *Producer) RemoveCallbacks(ctx context.Context, numbers []int64) error {
-	if err := p.queue.require(protocol.CanCallBack); err != nil {
+	if err := p.queue.require("callbacks"); err != nil {
 		return err
 	}
 	return queueError("removing callbacks", p.queue.RemoveCallbacks(ctx, p.queue.currentEpoch(), numbers))

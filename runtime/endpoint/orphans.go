@@ -2,12 +2,10 @@ package endpoint
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // orphanTracker lists, counts and accepts orphans: jobs whose submitter never sent StoredAck (G-X16,
@@ -24,27 +22,18 @@ const (
 	maxOrphans = 100_000
 )
 
-// errNoOrphans is returned for a queue that does not track acknowledgements.
-var errNoOrphans = errors.New("this queue does not list orphans")
-
-func (o *orphanTracker) list(ctx context.Context, after int64, limit int) ([]queue.Orphan, error) {
+func (o *orphanTracker) list(ctx context.Context, after int64, limit int) ([]queue.JobInfo, error) {
 	orphans, err := o.queue.ListOrphans(ctx, o.clock.Now().Add(-o.minAge), after, limit)
-	if errors.Is(err, store.ErrNotImplemented) {
-		err = errNoOrphans
-	}
 	return orphans, queueError("listing orphans", err)
 }
 
 func (o *orphanTracker) accept(ctx context.Context, ref queue.JobRef, audit string) error {
-	epoch := o.queue.currentEpoch()
-	if epoch == 0 {
-		return queueError("accepting an orphan", errNoOrphans)
+	if err := o.queue.require("orphans"); err != nil {
+		return err
 	}
-	err := o.queue.AcceptOrphan(ctx, epoch, ref, audit)
+	err := o.queue.AcceptOrphan(ctx, o.queue.currentEpoch(), ref, audit)
 	if err == nil {
 		o.lastCount.Add(-1) // until the next count
-	} else if errors.Is(err, store.ErrNotImplemented) {
-		err = errNoOrphans
 	}
 	return queueError("accepting an orphan", err)
 }

@@ -15,13 +15,13 @@ import (
 
 // rottenQueue has lost the bytes of a job that it still counts among the stored ones.
 type rottenQueue struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	rotten string // a MessageID
 	healed atomic.Bool
 }
 
 func (q *rottenQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
-	jobs, err := q.WorkQueue.ReadJobs(ctx, seqs)
+	jobs, err := q.FeatureQueue.ReadJobs(ctx, seqs)
 	for i := range jobs {
 		if jobs[i].MessageID == q.rotten && !q.healed.Load() {
 			jobs[i] = protocol.Job{}
@@ -35,7 +35,7 @@ func (q *rottenQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Jo
 // finished. A person who has mended the row starts it anew, and everything else is delivered.
 func TestProtocolFailureEndsTheIncarnationOnce(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
-		q := &rottenQueue{WorkQueue: memoryQueue(t), rotten: "job-00007"}
+		q := &rottenQueue{FeatureQueue: memoryQueue(t), rotten: "job-00007"}
 		f := newPipedFlow(t, q)
 		failures := make(chan delivery.Failed, 10)
 		f.options.OnFailed = func(failed delivery.Failed) { failures <- failed }

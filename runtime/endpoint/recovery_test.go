@@ -13,7 +13,7 @@ import (
 
 // B-237, G-163: a person's word brings a failed flow back in the same process, under a higher epoch. Workers come back by themselves.
 func TestB237_RecoverBeginsAnew(t *testing.T) {
-	q := &faultyQueue{WorkQueue: memoryQueue(t)}
+	q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 	f := newFlow(t, q)
 	failures := make(chan delivery.Failed, 10)
 	f.options.OnFailed = func(failed delivery.Failed) { failures <- failed }
@@ -63,7 +63,7 @@ func TestB234_EveryStageFailsOnce(t *testing.T) {
 	}
 	for _, tc := range cases {
 		t.Run(string(tc.stage)+" "+tc.cause.Error(), func(t *testing.T) {
-			q := &faultyQueue{WorkQueue: memoryQueue(t), hits: tc.hits}
+			q := &faultyQueue{FeatureQueue: memoryQueue(t), hits: tc.hits}
 			f := newFlow(t, q)
 			failures := make(chan delivery.Failed, 10)
 			f.options.OnFailed = func(failed delivery.Failed) { failures <- failed }
@@ -98,7 +98,7 @@ func TestB234_EveryStageFailsOnce(t *testing.T) {
 // A process that starts after a terminal failure of the one before loads nothing until a person says so.
 func TestHaltedProducerLoadsNothing(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
-		q := &faultyQueue{WorkQueue: memoryQueue(t)}
+		q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		f.options.OnFailed = func(delivery.Failed) { t.Error("an old failure is told again") }
 		f.options.Halted = &delivery.Failed{Stage: delivery.StageStore, Cause: queue.ErrFenced}

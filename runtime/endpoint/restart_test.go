@@ -27,11 +27,11 @@ var restartJobs = flag.Int("restart-jobs", 100_000, "how many jobs wait in Bench
 // the queue's mapped file, whose pages the kernel can reclaim.
 func BenchmarkRestart(b *testing.B) {
 	options := local.Options{Dir: b.TempDir(), FlowUID: "restart"}
-	withLocalQueue(b, options, func(q queue.WorkQueue) { storeJobs(b, q, *restartJobs) })
+	withLocalQueue(b, options, func(q queue.FeatureQueue) { storeJobs(b, q, *restartJobs) })
 	var peak uint64
 	for b.Loop() {
 		peak = max(peak, peakMemory(func() {
-			withLocalQueue(b, options, func(q queue.WorkQueue) { runUntilLoaded(b, q, *restartJobs) })
+			withLocalQueue(b, options, func(q queue.FeatureQueue) { runUntilLoaded(b, q, *restartJobs) })
 		}))
 	}
 	b.ReportMetric(float64(peak)/(1<<20), "peak-MiB")
@@ -47,13 +47,13 @@ func TestALoadDoesNotCollectItsRows(t *testing.T) {
 	}
 	defer back.Close()
 	before := allocatedBytes()
-	runUntilLoaded(t, longQueue{WorkQueue: back, thousands: jobs / 1000}, jobs)
+	runUntilLoaded(t, longQueue{FeatureQueue: back, thousands: jobs / 1000}, jobs)
 	if perJob := (allocatedBytes() - before) / jobs; perJob > 150 {
 		t.Errorf("the load allocated %d bytes for each job, want at most 150", perJob)
 	}
 }
 
-func withLocalQueue(b *testing.B, options local.Options, use func(queue.WorkQueue)) {
+func withLocalQueue(b *testing.B, options local.Options, use func(queue.FeatureQueue)) {
 	b.Helper()
 	q, err := local.Open(b.Context(), options)
 	if err != nil {
@@ -65,7 +65,7 @@ func withLocalQueue(b *testing.B, options local.Options, use func(queue.WorkQueu
 	}
 }
 
-func storeJobs(b *testing.B, q queue.WorkQueue, jobs int) {
+func storeJobs(b *testing.B, q queue.FeatureQueue, jobs int) {
 	b.Helper()
 	_, epoch, err := q.Load(b.Context(), "fill", func(queue.Row) error { return nil })
 	if err != nil {
@@ -85,7 +85,7 @@ func storeJobs(b *testing.B, q queue.WorkQueue, jobs int) {
 }
 
 // runUntilLoaded runs a producer until it has loaded the jobs.
-func runUntilLoaded(tb testing.TB, q queue.WorkQueue, jobs int) {
+func runUntilLoaded(tb testing.TB, q queue.FeatureQueue, jobs int) {
 	tb.Helper()
 	loaded := make(chan struct{})
 	producer := endpoint.NewProducer(endpoint.ProducerOptions{

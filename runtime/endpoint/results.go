@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -115,7 +114,7 @@ func (k *resultKeeper) read(ctx context.Context, messageID string) (queue.Stored
 	if !k.enabled() {
 		return queue.StoredResult{}, ErrResultsOff
 	}
-	if err := k.queue.require(protocol.CanKeepResults); err != nil {
+	if err := k.queue.require("results"); err != nil {
 		return queue.StoredResult{}, err
 	}
 	result, ok, err := k.queue.ReadResult(ctx, messageID)
@@ -143,7 +142,7 @@ func (k *resultKeeper) readMany(ctx context.Context, ids []string, maxBytes int6
 	if !k.enabled() {
 		return nil, ErrResultsOff
 	}
-	if err := k.queue.require(protocol.CanKeepResults); err != nil || len(ids) == 0 {
+	if err := k.queue.require("results"); err != nil || len(ids) == 0 {
 		return nil, err
 	}
 	results, err := k.queue.ReadResults(ctx, ids, max(maxBytes, 0))
@@ -166,7 +165,7 @@ func (k *resultKeeper) run(ctx context.Context) {
 		case <-k.clock.After(k.interval):
 		case <-k.trim:
 		}
-		err := k.queue.require(protocol.CanKeepResults)
+		err := k.queue.require("results")
 		for removed := compactLimit; err == nil && removed == compactLimit; {
 			if removed, err = k.trimOnce(ctx); err != nil {
 				k.log.V(1).Info("trimming the results failed", "cause", err.Error())

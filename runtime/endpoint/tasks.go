@@ -33,8 +33,7 @@ func newTaskRecorder(m maintenance) *taskRecorder {
 
 func (r *taskRecorder) configure(config delivery.ControllerConfig) {
 	needed := config.MaxResultBytes > 0 || config.Callbacks
-	// Behind a user's wrapper that hides the metadata, no sweep could remove the summaries.
-	r.durable.Store(needed && r.queue.KeepsMetadata())
+	r.durable.Store(needed && r.queue.HasFeatures())
 }
 
 // record takes the attempts that have ended in one step of the Controller.

@@ -107,7 +107,7 @@ func TestA008_StopTellsWhatEndedInItsGrace(t *testing.T) {
 
 // A flow that has failed for good never settles anything in this process: its callers learn that at once (A-008, G-163).
 func TestA008_FailureAnswersEveryWaitingCaller(t *testing.T) {
-	q := &faultyQueue{WorkQueue: memoryQueue(t)}
+	q := &faultyQueue{FeatureQueue: memoryQueue(t)}
 	f := newFlow(t, q)
 	f.start(t)
 	words := waiting(t, f, 5)

@@ -178,7 +178,7 @@ func (s Service) BatchWithResults(ctx context.Context, name string) (jobjson.Bat
 	view := s.batchView(ctx, b)
 	view.Warning = s.batchWarning(ctx, b)
 	view.Results, err = s.countResults(ctx, b)
-	if errors.Is(err, endpoint.ErrResultsOff) || errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, endpoint.ErrResultsOff) {
 		return view, nil
 	}
 	return view, err

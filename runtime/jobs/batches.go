@@ -31,13 +31,10 @@ const fullPause = 5 * time.Second
 // checkBatches returns an error that wraps errors.ErrUnsupported if the queue cannot keep batches.
 func (s Service) checkBatches(ctx context.Context) error {
 	capabilities, err := s.Producer.Capabilities(ctx)
-	if err == nil && !capabilities.Has(protocol.CanInspect) {
-		return fmt.Errorf("%w: the flow's queue cannot keep batches, because it lacks the capability %q", errors.ErrUnsupported, protocol.CanInspect)
+	if err == nil && capabilities != protocol.AllCapabilities {
+		return fmt.Errorf("%w: the flow's queue cannot keep batches, because it keeps only plain jobs", errors.ErrUnsupported)
 	}
-	if err != nil {
-		return err
-	}
-	return batchError(s.Producer.Batches().Supported(ctx))
+	return err
 }
 
 // batchError gives an error of the batches.Tracker the form of the producer's errors.

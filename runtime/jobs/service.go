@@ -31,7 +31,7 @@ type Flow interface {
 	ReadJob(ctx context.Context, seq int64) (protocol.Job, error)
 	Redrive(ctx context.Context, ref queue.JobRef, audit string) error
 	Drop(ctx context.Context, ref queue.JobRef, audit string) error
-	ListOrphans(ctx context.Context, after int64, limit int) ([]queue.Orphan, error)
+	ListOrphans(ctx context.Context, after int64, limit int) ([]queue.JobInfo, error)
 	AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error
 	ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error)
 }
@@ -52,19 +52,10 @@ type Service struct {
 func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	capabilities, err := s.Producer.Capabilities(ctx)
 	names := append(capabilities.Names(), canUnique)
-	if capabilities.Has(protocol.CanInspect) {
-		names = append(names, CanReplace, canReplaceByID)
+	if capabilities == protocol.AllCapabilities {
+		names = append(names, CanReplace, canReplaceByID, CanBatch, CanResume, CanFanOut)
 	}
-	if err != nil {
-		return names, err
-	}
-	switch err := s.checkBatches(ctx); {
-	case err == nil:
-		names = append(names, CanBatch, CanResume, CanFanOut)
-	case !errors.Is(err, errors.ErrUnsupported):
-		return nil, err
-	}
-	return names, nil
+	return names, err
 }
 
 // Payload returns an unfinished job, a dead letter or a kept input as it was submitted, and logs who read it.

@@ -54,5 +54,7 @@ type Producer interface {
 	Acknowledge(ctx context.Context, epoch queue.Epoch, id string) error
 	// CancelUnlessRunning does not wait until the cancellation is durable.
 	CancelUnlessRunning(ctx context.Context, ref queue.JobRef, audit string) error
-	queue.MetadataKeeper
+	// These are the methods of queue.FeatureQueue.
+	ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error)
+	WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error
 }

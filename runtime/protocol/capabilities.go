@@ -5,23 +5,23 @@ import (
 	"strings"
 )
 
-// Capabilities is a set of optional features that a producer, worker or queue announces. Those of
+// Capabilities is a set of optional features that a producer or worker announces. Those of
 // the first release announce none.
 type Capabilities uint32
 
 // The wire carries the names of the capabilities, not these values.
 const (
-	// CanSchedule: a producer or queue honours a Schedule, a worker Delivery.StartWithin.
+	// CanSchedule: a producer honours a Schedule, a worker Delivery.StartWithin.
 	CanSchedule Capabilities = 1 << iota
-	// CanCancel: a producer or queue cancels jobs, a worker tells the handler.
+	// CanCancel: a producer cancels jobs, a worker tells the handler.
 	CanCancel
-	// CanKeepResults: a producer or queue stores results, a worker returns them.
+	// CanKeepResults: a producer stores results, a worker returns them.
 	CanKeepResults
-	// CanCheckpoint: a producer or queue stores checkpoints, a worker sends them and progress.
+	// CanCheckpoint: a producer stores checkpoints, a worker sends them and progress.
 	CanCheckpoint
-	// CanInspect: a producer or queue lists jobs and keeps their submitter and attempts.
+	// CanInspect: a producer lists jobs and keeps their submitter and attempts.
 	CanInspect
-	// CanCallBack: a producer or queue keeps outcomes until a callback has delivered them.
+	// CanCallBack: a producer keeps outcomes until a callback has delivered them.
 	CanCallBack
 
 	// AllCapabilities is everything that this release knows.

@@ -1,14 +1,13 @@
 package queue
 
 import (
-	"context"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // Reschedule sets the earliest start of a stored job, earlier or later than before. It is ignored
-// for any other job. It needs protocol.CanSchedule.
+// for any other job. It needs a FeatureQueue.
 type Reschedule struct {
 	JobRef
 	NotBefore time.Time
@@ -17,7 +16,7 @@ type Reschedule struct {
 }
 
 // Cancel records the request to cancel a stored job. It is ignored for any other job. It needs
-// protocol.CanCancel.
+// a FeatureQueue.
 type Cancel struct {
 	JobRef
 	// Final also settles the job as cancelled. Until then a Confirm can still settle it.
@@ -27,7 +26,7 @@ type Cancel struct {
 }
 
 // Checkpoint replaces the checkpoint of a stored job; empty Data removes it. ReadJobs returns it with
-// the job, also after a redrive, and it goes when the job is settled. It needs protocol.CanCheckpoint.
+// the job, also after a redrive, and it goes when the job is settled. It needs a FeatureQueue.
 type Checkpoint struct {
 	JobRef
 	Data []byte
@@ -56,7 +55,7 @@ type Attempt struct {
 
 // JobAttempt appends to a job's history, which lasts as long as its id. Repeating one, with the same
 // number and start, adds nothing. A queue that lacks room may drop history. It needs
-// protocol.CanInspect.
+// a FeatureQueue.
 type JobAttempt struct {
 	JobRef
 	Attempt
@@ -94,7 +93,7 @@ type JobDetails struct {
 	CheckpointBytes int
 }
 
-// JobScan selects the jobs of one call of Inspector.ScanJobs.
+// JobScan selects the jobs of one call of FeatureQueue.ScanJobs.
 type JobScan struct {
 	// Status is one of the Status constants, and Key one key. Empty means any.
 	Status, Key string
@@ -106,17 +105,3 @@ type JobScan struct {
 
 // MaxScan is the most jobs that one call of ScanJobs examines.
 const MaxScan = 50_000
-
-// Inspector is implemented by back-ends that announce protocol.CanInspect.
-type Inspector interface {
-	// Inspect finds a job by id, as Lookup does.
-	Inspect(ctx context.Context, messageID string) (details JobDetails, ok bool, err error)
-
-	// DescribeJobs returns the jobs of the given sequences in that order, settled ones included. An
-	// unknown sequence yields an empty MessageID.
-	DescribeJobs(ctx context.Context, seqs []int64) ([]JobInfo, error)
-
-	// ScanJobs returns matching jobs in ascending order. next is the After of the following call, or 0
-	// at the end. A page can be empty and still have a successor.
-	ScanJobs(ctx context.Context, scan JobScan) (jobs []JobInfo, next int64, err error)
-}

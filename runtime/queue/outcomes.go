@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"context"
 	"strings"
 	"time"
 
@@ -10,7 +9,7 @@ import (
 
 // JobResult is the answer of a job's successful attempt. It is stored only by the batch that confirms
 // the job, and replaces the result of an earlier job with the same id. It outlives the job's id until
-// TrimResults removes it. It needs protocol.CanKeepResults.
+// TrimResults removes it. It needs a FeatureQueue.
 type JobResult struct {
 	JobRef
 	protocol.Output
@@ -57,6 +56,9 @@ type StoredResult struct {
 	StoredAt  time.Time
 }
 
+// WithoutBodies is the maxBytes of a FeatureQueue.ReadResults that needs no bodies.
+const WithoutBodies = 0
+
 // ResultOverhead is what a result counts besides its body, so that empty results are bounded too.
 const ResultOverhead = 512
 
@@ -75,16 +77,6 @@ type ResultTotals struct {
 	TrimmedTo time.Time
 }
 
-// ResultKeeper is implemented by back-ends that announce protocol.CanKeepResults.
-type ResultKeeper interface {
-	// ReadResult finds a result by its job's id.
-	ReadResult(ctx context.Context, messageID string) (result StoredResult, ok bool, err error)
-
-	// TrimResults removes the oldest results, at most limit of them, while any is outside the bounds.
-	// It returns how many it removed and what is left. It writes nothing if it removes none.
-	TrimResults(ctx context.Context, epoch Epoch, bounds ResultBounds, limit int) (int, ResultTotals, error)
-}
-
 // Callback is an outcome that the flow's callback has not delivered yet.
 type Callback struct {
 	// Number ascends in the order of the outcomes, from 1, and is never reused.
@@ -101,13 +93,3 @@ type Callback struct {
 // StatusBatchCompleted marks the Callback of a batch of jobs. Its MessageID is the batch's id, its
 // StoreSeq that of one of the jobs, and its Reason the batch's counts in JSON.
 const StatusBatchCompleted = "batch-completed"
-
-// CallbackKeeper is implemented by back-ends that announce protocol.CanCallBack.
-type CallbackKeeper interface {
-	// ListCallbacks returns at most limit callbacks with a number above after, ascending, and how many
-	// there are in all.
-	ListCallbacks(ctx context.Context, after int64, limit int) (callbacks []Callback, pending int64, err error)
-
-	// RemoveCallbacks forgets delivered callbacks. Unknown numbers are ignored.
-	RemoveCallbacks(ctx context.Context, epoch Epoch, numbers []int64) error
-}

@@ -54,12 +54,13 @@ type JobRef struct {
 type StoreRequest struct {
 	Job    protocol.Job
 	Digest Digest
-	// Schedule is nil for a job without options. It needs protocol.CanSchedule.
+	// Schedule is nil for a job without options. It needs a FeatureQueue.
 	Schedule *protocol.Schedule
-	// Submitter is the authenticated caller, if there is one. A repeat does not change it.
+	// Submitter is the authenticated caller, if there is one. A repeat does not change it. It needs a
+	// FeatureQueue.
 	Submitter string
 	// Replaces, unless nil, makes the queue forget that job and store this one under a new sequence. It
-	// is ignored if the job is confirmed, or is not as it says. It needs State.CanReplace.
+	// is ignored if the job is confirmed, or is not as it says. It needs a FeatureQueue.
 	Replaces *protocol.Replacement
 }
 
@@ -110,7 +111,7 @@ type Batch struct {
 	Results []JobResult
 	Cancels []Cancel
 	// Callbacks adds a Callback for each job that this batch confirms, dead-letters or settles as
-	// cancelled. It needs protocol.CanCallBack.
+	// cancelled. It needs a FeatureQueue.
 	Callbacks bool
 	// Workers replaces the recorded worker incarnations (State.Workers), unless it is nil. An empty list records that there are none.
 	// It is a hint for the next Load, never authority; a volatile queue may forget it.
@@ -160,11 +161,6 @@ type State struct {
 	Secret Secret
 	// Workers are the incarnations that Batch.Workers recorded last.
 	Workers []protocol.Incarnation
-	// Capabilities say which optional parts of a Batch the queue honours. A caller leaves the others out.
-	Capabilities protocol.Capabilities
-	// CanReplace says that the queue honours StoreRequest.Replaces and protocol.Schedule.Place, and that
-	// a job which is cancelled or dropped removes an earlier result of its id.
-	CanReplace bool
 	// DeadKeys has an element for each dead letter with a key, in ascending sequence.
 	DeadKeys []DeadKey
 }
@@ -205,9 +201,10 @@ const (
 	StatusCancelled = "cancelled"
 )
 
-// WorkQueue is the durable store of one flow. All methods are linearizable and safe for concurrent
-// use, and return a retriable error when their context ends (B-057). Returned values share no
-// memory with the queue (G-133), and it does not retain a caller's payload.
+// WorkQueue is the durable store of one flow's plain jobs; see also FeatureQueue. All methods are
+// linearizable and safe for concurrent use, and return a retriable error when their context ends
+// (B-057). Returned values share no memory with the queue (G-133), and it does not retain a
+// caller's payload.
 //
 // An abandoned operation, whose context ended, connection broke or process died, may take effect
 // arbitrarily late, but never after a later operation on the same data. Otherwise a write that

@@ -14,6 +14,9 @@ import (
 // results, checkpoints and callbacks.
 const featureEvery = 3
 
+// plainEvery is which seeds run on a queue without job features, as a user may supply one.
+const plainEvery = 10
+
 // The situations in which the rules of the job features and of batching are put to the test.
 const (
 	metClockStep     = "wall clock stepped"

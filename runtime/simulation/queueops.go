@@ -107,7 +107,7 @@ func (p *producer) load(a delivery.LoadQueue) {
 	sent := w.now
 	p.run(w.planOperation(false), func() error {
 		state, epoch, rows, err := w.store.load()
-		done = delivery.Loaded{Epoch: epoch, State: state, Rows: rows}
+		done = delivery.Loaded{Epoch: epoch, State: state, Plain: w.plainQueue, Rows: rows}
 		w.ledger.loaded(done, err)
 		return err
 	}, func(err error) {
@@ -132,6 +132,9 @@ func (p *producer) apply(a delivery.ApplyBatch) {
 	p.run(w.planOperation(stuck), func() error {
 		if !sameBatch(batch, a.Batch) {
 			w.violate("action", "%s changed a batch that was in flight", p.name)
+		}
+		if w.plainQueue && needsFeatures(batch) {
+			w.violate("action", "%s writes a job feature to a plain queue", p.name)
 		}
 		var err error
 		result, err = w.store.apply(a.Epoch, batch)
@@ -245,6 +248,10 @@ func (p *producer) resolve(a delivery.ResolveClaims) {
 			p.resolve(next)
 		}
 	})
+}
+
+func needsFeatures(b queue.Batch) bool {
+	return b.Callbacks || len(b.History)+len(b.Reschedules)+len(b.Checkpoints)+len(b.Results)+len(b.Cancels) > 0
 }
 
 func cloneBatch(b queue.Batch) queue.Batch {

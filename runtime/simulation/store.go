@@ -34,10 +34,12 @@ type storedJob struct {
 	accepted            bool
 	attempts, uncounted int
 	status              string
+	notBefore           time.Time
 	settledAt           time.Duration // the later of confirm and accept
 }
 
-// store is the reference queue: the contract of runtime/queue in its plainest form.
+// store is the reference queue: the contract of runtime/queue in its plainest form, with the back-offs
+// that every flow on a queue.FeatureQueue stores.
 type store struct {
 	now    queueClock
 	epoch  queue.Epoch
@@ -75,6 +77,7 @@ func (s *store) load() (queue.State, queue.Epoch, []queue.Row, error) {
 func (j *storedJob) row() queue.Row {
 	return queue.Row{
 		JobRef: j.ref, PayloadBytes: len(j.job.Payload), Accepted: j.accepted, Attempts: j.attempts, Uncounted: j.uncounted,
+		Schedule: protocol.Schedule{NotBefore: j.notBefore},
 	}
 }
 
@@ -148,6 +151,11 @@ func (s *store) apply(epoch queue.Epoch, batch queue.Batch) (queue.Result, error
 		if j := s.held(a.JobRef); j != nil {
 			j.attempts = max(j.attempts, a.Attempts)
 			j.uncounted = max(j.uncounted, a.Uncounted)
+		}
+	}
+	for _, r := range batch.Reschedules {
+		if j := s.held(r.JobRef); j != nil && j.status == queue.StatusStored {
+			j.notBefore = r.NotBefore.UTC()
 		}
 	}
 	for _, d := range batch.DeadLetters {
@@ -239,6 +247,7 @@ func (s *store) redrive(epoch queue.Epoch, ref queue.JobRef) (queue.Row, error) 
 		return queue.Row{}, err
 	}
 	j.status, j.attempts, j.uncounted = queue.StatusStored, 0, 0
+	j.notBefore = time.Time{}
 	return j.row(), nil
 }
 

@@ -37,7 +37,8 @@ func (t *twin) load() (queue.State, queue.Epoch, []queue.Row, error) {
 	alike("the workers of load", byPod(state.Workers), byPod(otherState.Workers))
 	plain := slices.Clone(rows)
 	for i := range plain {
-		plain[i].StoredAt, plain[i].Schedule.NotBefore = time.Time{}, time.Time{} // the reference keeps no times
+		plain[i].StoredAt = time.Time{} // the reference does not keep it
+		plain[i].Schedule.NotBefore = plain[i].Schedule.NotBefore.UTC()
 	}
 	alike("the rows of load", plain, otherRows)
 	return state, epoch, rows, err

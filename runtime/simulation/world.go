@@ -34,8 +34,10 @@ type world struct {
 	profile  Profile
 	tunables tunables
 	features *features // nil if the flows use no job feature
-	machines Machines
-	rng      *rand.Rand
+	// plainQueue makes the controllers treat their queues as no queue.FeatureQueue.
+	plainQueue bool
+	machines   Machines
+	rng        *rand.Rand
 
 	timeline timeline
 	now      time.Duration
@@ -127,8 +129,11 @@ func newWorld(seed uint64, options Options) *world {
 	if options.Profile != nil {
 		w.profile = *options.Profile
 	}
-	if p := w.profile; p.faultless || seed%featureEvery == 0 && options.Machines.Queue == nil && !p.Volatile && !p.rollback && !p.badJobs {
-		// The reference queue has no job features. The model of runtime/queue/queuetest covers them.
+	p := w.profile
+	w.plainQueue = seed%plainEvery == 0 && !p.faultless
+	// Of the job features, the reference queue keeps only back-offs. The model of runtime/queue/queuetest covers the others.
+	mayUseFeatures := !w.plainQueue && options.Machines.Queue == nil && !p.Volatile && !p.rollback && !p.badJobs
+	if p.faultless || mayUseFeatures && seed%featureEvery == 0 {
 		w.features, w.machines.Queue = drawFeatures(rng, p), newMemoryQueue
 		w.features.expireRetries = seed%retryExpiredEvery != 0
 		if p.faultless && seed%failingKeyEvery == 0 {

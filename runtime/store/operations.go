@@ -2,8 +2,11 @@ package store
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -29,24 +32,29 @@ func (a *Adapter) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batc
 
 // Immediate implements queue.Immediate.
 func (a *Adapter) Immediate() bool {
-	q, err := a.backend()
-	return err == nil && queue.IsImmediate(q)
+	q, err := As[queue.Immediate](a)
+	return err == nil && q.Immediate()
 }
 
-// SetDeduplicationWindow implements queue.Deduplicating.
+// Owner implements queue.Shared.
+func (a *Adapter) Owner(ctx context.Context) (queue.Owner, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.Shared) (queue.Owner, error) {
+		return q.Owner(ctx)
+	})
+}
+
+// SetDeduplicationWindow implements queue.FeatureQueue.
 func (a *Adapter) SetDeduplicationWindow(window time.Duration) {
-	if q, err := as[queue.Deduplicating](a); err == nil {
+	if q, err := As[queue.FeatureQueue](a); err == nil {
 		q.SetDeduplicationWindow(window)
 	}
 }
 
 // ReadJobs implements queue.WorkQueue.
-func (a *Adapter) ReadJobs(ctx context.Context, seqs []int64) (jobs []protocol.Job, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.WorkQueue) error {
-		jobs, err = q.ReadJobs(ctx, seqs)
-		return err
+func (a *Adapter) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.WorkQueue) ([]protocol.Job, error) {
+		return q.ReadJobs(ctx, seqs)
 	})
-	return jobs, err
 }
 
 // Lookup implements queue.WorkQueue.
@@ -59,21 +67,17 @@ func (a *Adapter) Lookup(ctx context.Context, messageID string) (state queue.Job
 }
 
 // ListDeadLetters implements queue.WorkQueue.
-func (a *Adapter) ListDeadLetters(ctx context.Context, after int64, limit int) (letters []queue.DeadLetter, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.WorkQueue) error {
-		letters, err = q.ListDeadLetters(ctx, after, limit)
-		return err
+func (a *Adapter) ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.WorkQueue) ([]queue.DeadLetter, error) {
+		return q.ListDeadLetters(ctx, after, limit)
 	})
-	return letters, err
 }
 
 // Redrive implements queue.WorkQueue.
-func (a *Adapter) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) (row queue.Row, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.WorkQueue) error {
-		row, err = q.Redrive(ctx, epoch, ref, audit)
-		return err
+func (a *Adapter) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) (queue.Row, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.WorkQueue) (queue.Row, error) {
+		return q.Redrive(ctx, epoch, ref, audit)
 	})
-	return row, err
 }
 
 // Drop implements queue.WorkQueue.
@@ -83,20 +87,18 @@ func (a *Adapter) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef,
 	})
 }
 
-// Erase implements queue.Eraser.
+// Erase implements queue.FeatureQueue.
 func (a *Adapter) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	return call(ctx, a, func(ctx context.Context, q queue.Eraser) error {
+	return call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		return q.Erase(ctx, epoch, ref, audit)
 	})
 }
 
 // Compact implements queue.WorkQueue.
-func (a *Adapter) Compact(ctx context.Context, epoch queue.Epoch, limit int) (removed int, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.WorkQueue) error {
-		removed, err = q.Compact(ctx, epoch, limit)
-		return err
+func (a *Adapter) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.WorkQueue) (int, error) {
+		return q.Compact(ctx, epoch, limit)
 	})
-	return removed, err
 }
 
 // HasRoom implements queue.Roomy.
@@ -106,113 +108,145 @@ func (a *Adapter) HasRoom(ctx context.Context, epoch queue.Epoch) error {
 	})
 }
 
-// ListOrphans implements queue.OrphanKeeper.
-func (a *Adapter) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) (orphans []queue.Orphan, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.OrphanKeeper) error {
-		orphans, err = q.ListOrphans(ctx, before, after, limit)
-		return err
+// ListOrphans implements queue.FeatureQueue.
+func (a *Adapter) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.JobInfo, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([]queue.JobInfo, error) {
+		return q.ListOrphans(ctx, before, after, limit)
 	})
-	return orphans, err
 }
 
-// AcceptOrphan implements queue.OrphanKeeper.
+// AcceptOrphan implements queue.FeatureQueue.
 func (a *Adapter) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	return call(ctx, a, func(ctx context.Context, q queue.OrphanKeeper) error {
+	return call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		return q.AcceptOrphan(ctx, epoch, ref, audit)
 	})
 }
 
-// ListAudit implements queue.Auditor.
-func (a *Adapter) ListAudit(ctx context.Context, after uint64, limit int) (lines []queue.AuditLine, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.Auditor) error {
-		lines, err = q.ListAudit(ctx, after, limit)
-		return err
+// ListAudit implements queue.FeatureQueue.
+func (a *Adapter) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([]queue.AuditLine, error) {
+		return q.ListAudit(ctx, after, limit)
 	})
-	return lines, err
 }
 
-// Inspect implements queue.Inspector.
+// Inspect implements queue.FeatureQueue.
 func (a *Adapter) Inspect(ctx context.Context, messageID string) (details queue.JobDetails, ok bool, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.Inspector) error {
+	err = call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		details, ok, err = q.Inspect(ctx, messageID)
 		return err
 	})
 	return details, ok, err
 }
 
-// DescribeJobs implements queue.Inspector.
-func (a *Adapter) DescribeJobs(ctx context.Context, seqs []int64) (jobs []queue.JobInfo, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.Inspector) error {
-		jobs, err = q.DescribeJobs(ctx, seqs)
-		return err
+// DescribeJobs implements queue.FeatureQueue.
+func (a *Adapter) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([]queue.JobInfo, error) {
+		return q.DescribeJobs(ctx, seqs)
 	})
-	return jobs, err
 }
 
-// ScanJobs implements queue.Inspector.
+// ScanJobs implements queue.FeatureQueue.
 func (a *Adapter) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queue.JobInfo, next int64, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.Inspector) error {
+	err = call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		jobs, next, err = q.ScanJobs(ctx, scan)
 		return err
 	})
 	return jobs, next, err
 }
 
-// ReadResult implements queue.ResultKeeper.
+// typePage bounds the headers that one read holds in memory.
+const typePage = 250
+
+// ReadTypes implements queue.FeatureQueue in pages, also for a plain queue.
+func (a *Adapter) ReadTypes(ctx context.Context, seqs []int64) (types []string, _ error) {
+	if !a.hasFeatures {
+		return a.readEachType(ctx, seqs)
+	}
+	for page := range slices.Chunk(seqs, typePage) {
+		found, err := get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([]string, error) {
+			return q.ReadTypes(ctx, page)
+		})
+		if err != nil {
+			return nil, err
+		}
+		types = append(types, found...)
+	}
+	return types, nil
+}
+
+// readEachType holds one payload at a time.
+func (a *Adapter) readEachType(ctx context.Context, seqs []int64) ([]string, error) {
+	types := make([]string, len(seqs))
+	for i := range seqs {
+		jobs, err := a.ReadJobs(ctx, seqs[i:i+1])
+		if err != nil && !errors.As(err, new(*queue.DamagedError)) {
+			return nil, err
+		}
+		if len(jobs) > 0 {
+			types[i] = cloudevents.TypeOf(jobs[0].Headers)
+		}
+	}
+	return types, nil
+}
+
+// ReadResult implements queue.FeatureQueue.
 func (a *Adapter) ReadResult(ctx context.Context, messageID string) (result queue.StoredResult, ok bool, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.ResultKeeper) error {
+	err = call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		result, ok, err = q.ReadResult(ctx, messageID)
 		return err
 	})
 	return result, ok, err
 }
 
-// TrimResults implements queue.ResultKeeper.
+// ReadResults implements queue.FeatureQueue.
+func (a *Adapter) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([]queue.StoredResult, error) {
+		return q.ReadResults(ctx, ids, maxBytes)
+	})
+}
+
+// TrimResults implements queue.FeatureQueue.
 func (a *Adapter) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (removed int, left queue.ResultTotals, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.ResultKeeper) error {
+	err = call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		removed, left, err = q.TrimResults(ctx, epoch, bounds, limit)
 		return err
 	})
 	return removed, left, err
 }
 
-// ListCallbacks implements queue.CallbackKeeper.
+// ListCallbacks implements queue.FeatureQueue.
 func (a *Adapter) ListCallbacks(ctx context.Context, after int64, limit int) (callbacks []queue.Callback, pending int64, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.CallbackKeeper) error {
+	err = call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		callbacks, pending, err = q.ListCallbacks(ctx, after, limit)
 		return err
 	})
 	return callbacks, pending, err
 }
 
-// RemoveCallbacks implements queue.CallbackKeeper.
+// RemoveCallbacks implements queue.FeatureQueue.
 func (a *Adapter) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
-	return call(ctx, a, func(ctx context.Context, q queue.CallbackKeeper) error {
+	return call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		return q.RemoveCallbacks(ctx, epoch, numbers)
 	})
 }
 
-// ReadMetadata implements queue.MetadataKeeper.
-func (a *Adapter) ReadMetadata(ctx context.Context, keys []string) (values [][]byte, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.MetadataKeeper) error {
-		values, err = q.ReadMetadata(ctx, keys)
-		return err
+// ReadMetadata implements queue.FeatureQueue.
+func (a *Adapter) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([][]byte, error) {
+		return q.ReadMetadata(ctx, keys)
 	})
-	return values, err
 }
 
-// ListMetadata implements queue.MetadataKeeper.
-func (a *Adapter) ListMetadata(ctx context.Context, after, before string, limit int) (found []queue.Metadata, err error) {
-	err = call(ctx, a, func(ctx context.Context, q queue.MetadataKeeper) error {
-		found, err = q.ListMetadata(ctx, after, before, limit)
-		return err
+// ListMetadata implements queue.FeatureQueue.
+func (a *Adapter) ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([]queue.Metadata, error) {
+		return q.ListMetadata(ctx, after, before, limit)
 	})
-	return found, err
 }
 
-// WriteMetadata implements queue.MetadataKeeper.
+// WriteMetadata implements queue.FeatureQueue.
 func (a *Adapter) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
-	return call(ctx, a, func(ctx context.Context, q queue.MetadataKeeper) error {
+	return call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
 		return q.WriteMetadata(ctx, epoch, changes, callbacks)
 	})
 }

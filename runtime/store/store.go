@@ -1,5 +1,4 @@
-// Package store gives every queue.WorkQueue the same methods. Its Adapter is the only product code
-// that checks which optional interfaces a queue implements.
+// Package store gives every queue.WorkQueue the same methods, and bounds their time.
 package store
 
 import (
@@ -9,45 +8,40 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Store is what a producer needs of a queue. A wrapper implements it by embedding an Adapter, and
-// so cannot hide a feature of its back-end.
-type Store interface {
-	queue.WorkQueue
-	queue.Immediate
-	queue.Deduplicating
-	queue.Roomy
-	queue.OrphanKeeper
-	queue.Auditor
-	queue.Eraser
-	queue.Inspector
-	queue.ResultKeeper
-	queue.CallbackKeeper
-	queue.MetadataKeeper
-	ResultReader
-	TypeReader
-}
+// errPlain is the error of a job feature on a queue that is no queue.FeatureQueue.
+var errPlain = fmt.Errorf("%w: the flow's queue keeps only plain jobs", errors.ErrUnsupported)
 
-// ErrNotImplemented is the errors.ErrUnsupported of a method that the back-end lacks.
-var ErrNotImplemented = fmt.Errorf("%w: this queue keeps no such record", errors.ErrUnsupported)
-
-// Adapter makes any WorkQueue a Store. A method that the back-end lacks returns ErrNotImplemented,
-// or the zero value if it has no error result.
+// Adapter has the methods of a queue.FeatureQueue, whatever its back-end has. A method that the
+// back-end lacks returns an errors.ErrUnsupported, or the zero value if it has no error result.
 type Adapter struct {
-	backend func() (queue.WorkQueue, error)
-	timeout atomic.Int64 // time.Duration
+	backend     func() (queue.WorkQueue, error)
+	hasFeatures bool
+	timeout     atomic.Int64 // time.Duration
 }
+
+var _ interface {
+	queue.FeatureQueue
+	queue.Immediate
+	queue.Roomy
+	queue.Shared
+} = (*Adapter)(nil)
 
 // From adapts q.
 func From(q queue.WorkQueue) *Adapter {
-	return FromFunc(func() (queue.WorkQueue, error) { return q, nil })
+	_, hasFeatures := q.(queue.FeatureQueue)
+	return &Adapter{backend: func() (queue.WorkQueue, error) { return q, nil }, hasFeatures: hasFeatures}
 }
 
 // FromFunc adapts a back-end that can change. Each operation calls backend, and fails if that does.
-func FromFunc(backend func() (queue.WorkQueue, error)) *Adapter { return &Adapter{backend: backend} }
+func FromFunc(backend func() (queue.FeatureQueue, error)) *Adapter {
+	return &Adapter{backend: func() (queue.WorkQueue, error) { return backend() }, hasFeatures: true}
+}
+
+// HasFeatures reports whether the back-end is a queue.FeatureQueue.
+func (a *Adapter) HasFeatures() bool { return a.hasFeatures }
 
 // SetTimeout bounds each later operation, except Load and Apply. The default, 0, is no bound.
 func (a *Adapter) SetTimeout(d time.Duration) { a.timeout.Store(int64(d)) }
@@ -63,48 +57,38 @@ func (a *Adapter) WithTimeout(ctx context.Context) (context.Context, context.Can
 	return ctx, func() {}
 }
 
-// Implements reports whether the back-end has the methods that one capability needs. A user's
-// wrapper can announce a capability and still hide them.
-func (a *Adapter) Implements(capability protocol.Capabilities) bool {
-	var err error
-	switch capability {
-	case protocol.CanInspect:
-		_, err = as[queue.Inspector](a)
-	case protocol.CanKeepResults:
-		_, err = as[queue.ResultKeeper](a)
-	case protocol.CanCallBack:
-		_, err = as[queue.CallbackKeeper](a)
-	default: // the others only add parts to a batch
-	}
-	return err == nil
-}
-
-// KeepsMetadata reports whether the back-end has the methods for metadata, which no capability announces.
-func (a *Adapter) KeepsMetadata() bool {
-	_, err := as[queue.MetadataKeeper](a)
-	return err == nil
-}
-
-// as returns the back-end as the interface T.
-func as[T any](a *Adapter) (q T, err error) {
+// As returns the back-end as the interface Q, or an errors.ErrUnsupported.
+func As[Q any](a *Adapter) (q Q, err error) {
 	backend, err := a.backend()
 	if err != nil {
 		return q, err
 	}
-	q, ok := backend.(T)
-	if !ok {
-		return q, ErrNotImplemented
+	q, ok := backend.(Q)
+	switch {
+	case ok:
+		return q, nil
+	case a.hasFeatures:
+		return q, errors.ErrUnsupported
 	}
-	return q, nil
+	return q, errPlain
 }
 
-// call runs an operation of the interface T under the timeout.
-func call[T any](ctx context.Context, a *Adapter, operation func(context.Context, T) error) error {
-	q, err := as[T](a)
+// call runs an operation of the interface Q under the timeout.
+func call[Q any](ctx context.Context, a *Adapter, operation func(context.Context, Q) error) error {
+	q, err := As[Q](a)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := a.WithTimeout(ctx)
 	defer cancel()
 	return operation(ctx, q)
+}
+
+// get is call for an operation with one result.
+func get[Q, T any](ctx context.Context, a *Adapter, operation func(context.Context, Q) (T, error)) (result T, err error) {
+	err = call(ctx, a, func(ctx context.Context, q Q) error {
+		result, err = operation(ctx, q)
+		return err
+	})
+	return result, err
 }

@@ -22,6 +22,7 @@ import (
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/queue/queuetest"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
@@ -278,17 +279,10 @@ func TestAJobIsAnsweredOnlyOnceItIsInItsBatch(t *testing.T) {
 	}...)
 }
 
-// batchQueue hides that a Memory queue never blocks. Otherwise the request's goroutine would write.
-type batchQueue interface {
-	queue.WorkQueue
-	queue.Inspector
-	queue.MetadataKeeper
-}
-
 // slowStores holds each write of new jobs until release is closed.
 type slowStores struct {
-	batchQueue
-	began, release chan struct{}
+	queue.FeatureQueue // hides that a Memory queue never blocks; otherwise the request's goroutine would write
+	began, release     chan struct{}
 }
 
 func (q *slowStores) Apply(ctx context.Context, epoch queue.Epoch, write queue.Batch) (queue.Result, error) {
@@ -296,7 +290,7 @@ func (q *slowStores) Apply(ctx context.Context, epoch queue.Epoch, write queue.B
 		q.began <- struct{}{}
 		<-q.release
 	}
-	return q.batchQueue.Apply(ctx, epoch, write)
+	return q.FeatureQueue.Apply(ctx, epoch, write)
 }
 
 func TestCancellingABatchCoversTheJobsOfAnAbandonedRequest(t *testing.T) {
@@ -304,7 +298,7 @@ func TestCancellingABatchCoversTheJobsOfAnAbandonedRequest(t *testing.T) {
 	t.Parallel()
 	q := &slowStores{began: make(chan struct{}, 1), release: make(chan struct{})}
 	h := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
-		q.batchQueue, p.Queue, o.Authorizer = p.Queue.(*memory.Queue), q, users
+		q.FeatureQueue, p.Queue, o.Authorizer = p.Queue.(*memory.Queue), q, users
 	}).server.Config.Handler
 	ctx, interrupt := context.WithCancel(t.Context())
 	go func() {
@@ -343,16 +337,12 @@ func TestABatchIsFoundOnceOneOfItsJobsIs(t *testing.T) {
 }
 
 func TestAQueueWithoutBatchesRefusesTheHeaderButNotTheClient(t *testing.T) {
-	type withoutMetadata interface {
-		queue.WorkQueue
-		queue.Inspector
-	}
 	h := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
-		p.Queue, o.Authorizer = struct{ withoutMetadata }{p.Queue.(*memory.Queue)}, users
+		p.Queue, o.Authorizer = queuetest.WithoutCapabilities(p.Queue), users
 	}).server.Config.Handler
 	play(t, h, []step{
 		{"alice", "GET capabilities", 200, "!batches"},
-		{"alice", later + "a" + inMay + "x", 501, "cannot keep batches"},
+		{"alice", "POST jobs Idempotency-Key:a" + inMay + "x", 501, "cannot keep batches"},
 		{"alice", "GET jobs/a", 404, ""},
 	}...)
 	g, flow := NewWithT(t), serveSocket(t, asUser("alice", h))

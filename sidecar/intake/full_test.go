@@ -17,7 +17,7 @@ import (
 
 // fullQueue has no room for new jobs, or does not answer at all.
 type fullQueue struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	full, hangs atomic.Bool
 }
 
@@ -33,13 +33,13 @@ func (q *fullQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Ba
 			}
 		}
 	}
-	return q.WorkQueue.Apply(ctx, epoch, batch)
+	return q.FeatureQueue.Apply(ctx, epoch, batch)
 }
 
 func newRoomlessWorld(t *testing.T) (*world, *fullQueue) {
 	q := &fullQueue{}
 	w := newWorld(t, func(p *endpoint.ProducerOptions, i *intake.Options) {
-		q.WorkQueue, p.Queue = p.Queue, q
+		q.FeatureQueue, p.Queue = p.Queue.(queue.FeatureQueue), q
 		p.OperationTimeout, p.Config.QueueAttempts = 100*time.Millisecond, 2
 		i.StoreTimeout = 2 * time.Second
 	})

@@ -22,7 +22,7 @@ import (
 
 // gate is a queue whose writes wait at a door that is shut.
 type gate struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	mu   sync.Mutex
 	door chan struct{} // nil while open
 	came atomic.Int32
@@ -48,14 +48,14 @@ func (g *gate) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) 
 			return queue.Result{}, ctx.Err()
 		}
 	}
-	return g.WorkQueue.Apply(ctx, epoch, batch)
+	return g.FeatureQueue.Apply(ctx, epoch, batch)
 }
 
 func newGatedWorld(t *testing.T) (*world, *gate) {
 	t.Helper()
 	g := &gate{}
 	w := newWorld(t, func(p *endpoint.ProducerOptions, _ *intake.Options) {
-		g.WorkQueue = p.Queue
+		g.FeatureQueue = p.Queue.(queue.FeatureQueue)
 		p.Queue = g
 	})
 	return w, g

@@ -28,7 +28,7 @@ type Flow interface {
 	ReadJob(ctx context.Context, seq int64) (protocol.Job, error)
 	Redrive(ctx context.Context, ref queue.JobRef, audit string) error
 	Drop(ctx context.Context, ref queue.JobRef, audit string) error
-	ListOrphans(ctx context.Context, after int64, limit int) ([]queue.Orphan, error)
+	ListOrphans(ctx context.Context, after int64, limit int) ([]queue.JobInfo, error)
 	AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error
 	ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error)
 }

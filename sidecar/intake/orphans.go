@@ -29,7 +29,7 @@ func listOrphans(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	if len(orphans) == limit && limit > 0 {
 		next = orphans[limit-1].StoreSeq
 	}
-	writePage(w, orphans, next, func(o queue.Orphan) orphanView {
+	writePage(w, orphans, next, func(o queue.JobInfo) orphanView {
 		return orphanView{ID: o.MessageID, Sequence: o.StoreSeq, State: o.Status, StoredAt: o.StoredAt}
 	})
 	return nil

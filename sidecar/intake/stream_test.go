@@ -18,6 +18,7 @@ import (
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -469,7 +470,7 @@ func TestStreamOutlastsTheFlow(t *testing.T) {
 			t.Parallel()
 			g := &gate{}
 			w := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
-				g.WorkQueue = p.Queue
+				g.FeatureQueue = p.Queue.(queue.FeatureQueue)
 				p.Queue = g
 				o.LineTimeout = lineTimeout
 			})

@@ -9,6 +9,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -20,7 +21,7 @@ func (b queueBackup) Export(ctx context.Context, read func(queue.Snapshot) error
 	if _, err := b.sidecar.queue.ensureOpen(ctx); err != nil {
 		return err
 	}
-	back, err := b.sidecar.queue.Exporter()
+	back, err := store.As[queue.Exporter](b.sidecar.queue.Adapter)
 	if err != nil {
 		return err
 	}
@@ -69,7 +70,7 @@ func (b queueBackup) Import(ctx context.Context, snapshot queue.Snapshot) error 
 	if err != nil {
 		return err
 	}
-	back, err := s.queue.Importer()
+	back, err := store.As[queue.Importer](s.queue.Adapter)
 	if err != nil {
 		return err
 	}

@@ -14,11 +14,10 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // boundedQueue is a queue that is full while the heap is, and bounds the reads that run at once.
-// Embedding forwards every other capability.
+// Embedding forwards every other method.
 type boundedQueue struct {
 	*lazyQueue
 	budget   *heap.Budget
@@ -30,7 +29,7 @@ type boundedQueue struct {
 }
 
 // bound wraps q in a boundedQueue if there is a memory limit.
-func (m memoryBounds) bound(q *lazyQueue, document runtimeconfig.Producer, restart func()) store.Store {
+func (m memoryBounds) bound(q *lazyQueue, document runtimeconfig.Producer, restart func()) queue.FeatureQueue {
 	if m.Budget == nil {
 		return q
 	}
@@ -160,7 +159,7 @@ func (q *boundedQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.J
 	return q.lazyQueue.ReadJobs(ctx, seqs)
 }
 
-// ReadResult implements queue.ResultKeeper.
+// ReadResult implements queue.FeatureQueue.
 func (q *boundedQueue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
 	if err := q.reads.Acquire(ctx, 1); err != nil {
 		return queue.StoredResult{}, false, err
@@ -169,10 +168,10 @@ func (q *boundedQueue) ReadResult(ctx context.Context, messageID string) (queue.
 	return q.lazyQueue.ReadResult(ctx, messageID)
 }
 
-// ReadResults implements store.ResultReader. A page and its last result count as one read each.
+// ReadResults implements queue.FeatureQueue. A page and its last result count as one read each.
 func (q *boundedQueue) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
 	reads := int64(2)
-	if maxBytes == store.WithoutBodies {
+	if maxBytes == queue.WithoutBodies {
 		reads = 1
 	}
 	if err := q.reads.Acquire(ctx, reads); err != nil {

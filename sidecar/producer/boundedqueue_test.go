@@ -29,7 +29,7 @@ const (
 // filledQueue returns a queue with the jobs "1" and so on, within a limit, and its epoch.
 func filledQueue(t *testing.T, queueType string, jobs int, limit int64, restart func()) (*boundedQueue, queue.Epoch) {
 	t.Helper()
-	lazy := newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) { return memory.New(memory.Options{}) })
+	lazy := newLazyQueue(func(context.Context, time.Duration) (queue.FeatureQueue, error) { return memory.New(memory.Options{}) })
 	t.Cleanup(func() { lazy.Close() })
 	_, epoch, err := lazy.Load(t.Context(), "test", func(queue.Row) error { return nil })
 	for n := 0; n < jobs && err == nil; n++ {

@@ -30,7 +30,7 @@ import (
 
 // refusingQueue refuses loads and new jobs with the errors that it holds.
 type refusingQueue struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	loadErr  error
 	storeErr atomic.Pointer[error]
 }
@@ -42,14 +42,14 @@ func (q *refusingQueue) Load(ctx context.Context, owner string, visit func(queue
 		<-time.After(2 * time.Second) // reading the rows
 		return queue.State{}, 0, q.loadErr
 	}
-	return q.WorkQueue.Load(ctx, owner, visit)
+	return q.FeatureQueue.Load(ctx, owner, visit)
 }
 
 func (q *refusingQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	if err := q.HasRoom(ctx, epoch); err != nil && len(batch.Stores) > 0 {
 		return queue.Result{}, err
 	}
-	return q.WorkQueue.Apply(ctx, epoch, batch)
+	return q.FeatureQueue.Apply(ctx, epoch, batch)
 }
 
 func (q *refusingQueue) HasRoom(context.Context, queue.Epoch) error {
@@ -73,7 +73,7 @@ type bubbleProducer struct {
 func startInBubble(t *testing.T, q *refusingQueue, shared bool) *bubbleProducer {
 	t.Helper()
 	var err error
-	if q.WorkQueue, err = memory.New(memory.Options{}); err != nil {
+	if q.FeatureQueue, err = memory.New(memory.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	p := &bubbleProducer{t: t}
@@ -84,7 +84,7 @@ func startInBubble(t *testing.T, q *refusingQueue, shared bool) *bubbleProducer 
 	}, funcr.Options{})
 	m := &member{
 		log: log, shared: shared,
-		queue: newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) { return q, nil }),
+		queue: newLazyQueue(func(context.Context, time.Duration) (queue.FeatureQueue, error) { return q, nil }),
 		newProducer: func(owner, _ string, _ func(delivery.Failed)) (*endpoint.Producer, int64) {
 			return endpoint.NewProducer(endpoint.ProducerOptions{
 				Config: delivery.DefaultControllerConfig(), Queue: q, Owner: owner, Log: log,

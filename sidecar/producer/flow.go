@@ -111,7 +111,7 @@ func (f flow) Drop(ctx context.Context, ref queue.JobRef, audit string) error {
 }
 
 // ListOrphans implements intake.Flow.
-func (f flow) ListOrphans(ctx context.Context, after int64, limit int) ([]queue.Orphan, error) {
+func (f flow) ListOrphans(ctx context.Context, after int64, limit int) ([]queue.JobInfo, error) {
 	if p := f.member.producer(); p != nil {
 		return p.ListOrphans(ctx, after, limit)
 	}

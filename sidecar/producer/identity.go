@@ -14,7 +14,6 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // ErrQueueChanged ends Sidecar.Run when the configuration names another queue.
@@ -72,7 +71,11 @@ func (q *queueIdentity) noteOpen(err error) error {
 }
 
 // searchStranded looks for stranded queues, at most once in strandedInterval.
-func (q *queueIdentity) searchStranded(ctx context.Context, lister queue.StrandedLister) {
+func (q *queueIdentity) searchStranded(ctx context.Context, back queue.WorkQueue) {
+	lister, ok := back.(queue.StrandedLister)
+	if !ok {
+		return
+	}
 	now := time.Now() //nolint:forbidigo // pacing of queries
 	q.mu.Lock()
 	due := now.Sub(q.searched) >= strandedInterval
@@ -85,7 +88,7 @@ func (q *queueIdentity) searchStranded(ctx context.Context, lister queue.Strande
 	}
 	if found, err := lister.ListStranded(ctx); err == nil {
 		q.setStranded(found)
-	} else if ctx.Err() == nil && !errors.Is(err, store.ErrNotImplemented) {
+	} else if ctx.Err() == nil {
 		q.log.Error(err, "Cannot look for jobs under other queue ids; the flow's own jobs are not affected")
 	}
 }

@@ -24,7 +24,7 @@ var (
 	errNotOpen = errors.New("the queue is not open yet")
 )
 
-// lazyQueue is a WorkQueue that opens its back-end on Load. A missing or locked volume therefore
+// lazyQueue is a queue that opens its back-end on Load. A missing or locked volume therefore
 // causes a failed load, which is retried and shown in the flow's status, instead of a crash loop.
 type lazyQueue struct {
 	*store.Adapter // forwards to the open back-end
@@ -51,7 +51,7 @@ type lazyQueue struct {
 
 	loading     sync.Mutex // serializes opening the back-end
 	mu          sync.Mutex
-	back        queue.WorkQueue
+	back        queue.FeatureQueue
 	window      time.Duration
 	closed      bool
 	openVersion string // the version that is open
@@ -72,7 +72,7 @@ type openFailure struct {
 const reopenDelay = 10 * time.Second
 
 // openFunc opens a back-end with a deduplication window.
-type openFunc func(ctx context.Context, window time.Duration) (queue.WorkQueue, error)
+type openFunc func(ctx context.Context, window time.Duration) (queue.FeatureQueue, error)
 
 func newLazyQueue(open openFunc) *lazyQueue {
 	q := &lazyQueue{open: open}
@@ -90,7 +90,7 @@ func queueFor(o Options, document runtimeconfig.Producer) (*lazyQueue, error) {
 		q.shared = document.QueueType == queuePostgreSQL
 		return q, nil
 	}
-	open := func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
+	open := func(ctx context.Context, window time.Duration) (queue.FeatureQueue, error) {
 		spec := queueSpec(o, document, window)
 		spec.Guard = &q.guard
 		return spec.Open(ctx)
@@ -98,7 +98,7 @@ func queueFor(o Options, document runtimeconfig.Producer) (*lazyQueue, error) {
 	switch spec.Type {
 	case queueLocal:
 		q.lockedOut = &lockedOut{log: o.Log.WithName("volume"), now: time.Now} //nolint:forbidigo // pacing of the log
-		q.open = func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
+		q.open = func(ctx context.Context, window time.Duration) (queue.FeatureQueue, error) {
 			back, err := open(ctx, window)
 			q.lockedOut.noteOpen(err)
 			return back, err
@@ -140,7 +140,7 @@ func holder(o Options) string {
 func (q *lazyQueue) locked() bool { return q.lockedOut != nil && q.lockedOut.isLocked() }
 
 // current returns the open back-end.
-func (q *lazyQueue) current() (queue.WorkQueue, error) {
+func (q *lazyQueue) current() (queue.FeatureQueue, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -160,12 +160,12 @@ func (q *lazyQueue) SetDeduplicationWindow(window time.Duration) {
 	defer q.mu.Unlock()
 	q.window = window
 	if q.back != nil {
-		store.From(q.back).SetDeduplicationWindow(window)
+		q.back.SetDeduplicationWindow(window)
 	}
 }
 
 // ensureOpen returns the back-end, after opening it if need be.
-func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.WorkQueue, error) {
+func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.FeatureQueue, error) {
 	q.loading.Lock()
 	defer q.loading.Unlock()
 	version := ""
@@ -212,17 +212,17 @@ func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.WorkQueue, error) {
 }
 
 // replaceBackend installs a new back-end. It returns false if the queue is closed.
-func (q *lazyQueue) replaceBackend(back queue.WorkQueue, version string, window time.Duration) bool {
+func (q *lazyQueue) replaceBackend(back queue.FeatureQueue, version string, window time.Duration) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
 		return false
 	}
-	if q.back != nil {
-		store.From(back).Continue(q.back)
+	if successor, ok := back.(queue.Successor); ok && q.back != nil {
+		successor.Continue(q.back)
 	}
 	if q.window != window {
-		store.From(back).SetDeduplicationWindow(q.window)
+		back.SetDeduplicationWindow(q.window)
 	}
 	q.back, q.openVersion, q.failedOpen, q.absent = back, version, openFailure{}, nil
 	q.stale.Store(false)
@@ -285,17 +285,27 @@ func (q *lazyQueue) Owner(ctx context.Context) (queue.Owner, error) {
 	if err != nil {
 		return queue.Owner{}, err
 	}
-	owner, err := store.From(back).Owner(ctx)
+	shared, ok := back.(queue.Shared)
+	if !ok {
+		return queue.Owner{}, errNotShared
+	}
+	owner, err := shared.Owner(ctx)
 	switch {
 	case err == nil:
-		q.identity.searchStranded(ctx, store.From(back))
+		q.identity.searchStranded(ctx, back)
 		q.checkSnapshot(ctx)
 	case errors.Is(err, queue.ErrConflict):
 		q.stale.Store(true)
-	case errors.Is(err, store.ErrNotImplemented):
-		err = errNotShared
 	}
 	return owner, err
+}
+
+// serverStart returns when the database server started, or the zero time.
+func (q *lazyQueue) serverStart() time.Time {
+	if database, err := store.As[interface{ ServerStart() time.Time }](q.Adapter); err == nil {
+		return database.ServerStart()
+	}
+	return time.Time{}
 }
 
 // Close implements queue.WorkQueue.

@@ -16,24 +16,24 @@ import (
 
 // busy is a back-end that has a slow operation under way: closing it takes until that ends.
 type busy struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	closing, end chan struct{}
 }
 
 func (b *busy) Close() error {
 	close(b.closing)
 	<-b.end
-	return b.WorkQueue.Close()
+	return b.FeatureQueue.Close()
 }
 
 // A connection string that changes while an operation hangs in the former database holds up nobody who goes to the new one.
 func TestAFormerBackEndThatIsBusyHoldsUpNobody(t *testing.T) {
 	former := &busy{closing: make(chan struct{}), end: make(chan struct{})}
 	version := "1"
-	q := newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) {
+	q := newLazyQueue(func(context.Context, time.Duration) (queue.FeatureQueue, error) {
 		back, err := memory.New(memory.Options{})
 		if version == "1" {
-			former.WorkQueue = back
+			former.FeatureQueue = back
 			return former, err
 		}
 		return back, err
@@ -71,52 +71,18 @@ func TestAFormerBackEndThatIsBusyHoldsUpNobody(t *testing.T) {
 	}
 }
 
-type fullQueue struct{ queue.WorkQueue }
+type fullQueue struct{ queue.FeatureQueue }
 
 func (fullQueue) HasRoom(context.Context, queue.Epoch) error { return queue.ErrFull }
 
-func TestLazyQueueForwardsJobFeatures(t *testing.T) {
-	for _, want := range []error{nil, errors.ErrUnsupported} {
-		back, err := memory.New(memory.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		q := newLazyQueue(nil)
-		q.back = back
-		if errors.Is(want, errors.ErrUnsupported) {
-			q.back = struct{ queue.WorkQueue }{back}
-		}
-		ctx := t.Context()
-		_, epoch, err := q.Load(ctx, "owner", func(queue.Row) error { return nil })
-		if err != nil {
-			t.Fatal(err)
-		}
-		errs := map[string]error{"RemoveCallbacks": q.RemoveCallbacks(ctx, epoch, []int64{1})}
-		_, _, errs["Inspect"] = q.Inspect(ctx, "a")
-		_, errs["DescribeJobs"] = q.DescribeJobs(ctx, []int64{1})
-		_, _, errs["ScanJobs"] = q.ScanJobs(ctx, queue.JobScan{Limit: 1})
-		_, _, errs["ReadResult"] = q.ReadResult(ctx, "a")
-		_, _, errs["TrimResults"] = q.TrimResults(ctx, epoch, queue.ResultBounds{}, 1)
-		_, _, errs["ListCallbacks"] = q.ListCallbacks(ctx, 0, 1)
-		for method, err := range errs {
-			if !errors.Is(err, want) {
-				t.Errorf("%s: error %v, want %v", method, err, want)
-			}
-		}
-		if err := q.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
 func TestVolumeForwardsHasRoom(t *testing.T) {
 	for name, test := range map[string]struct {
-		back queue.WorkQueue
+		back queue.FeatureQueue
 		want error
 	}{
-		"with the capability": {fullQueue{}, queue.ErrFull},
-		"without it":          {&busy{}, errors.ErrUnsupported},
-		"not open":            {nil, errNotOpen},
+		"with the method": {fullQueue{}, queue.ErrFull},
+		"without it":      {&busy{}, errors.ErrUnsupported},
+		"not open":        {nil, errNotOpen},
 	} {
 		q := newLazyQueue(nil)
 		q.back = test.back
@@ -134,14 +100,14 @@ func TestContractThroughTheWrappers(t *testing.T) {
 	bounds := newMemoryBounds(Options{MemoryLimit: ample})
 	queuetest.Run(t, queuetest.Backend{Volatile: true, New: func(t testing.TB, options queuetest.Options) queuetest.Place {
 		return queuetest.Place{Open: func(string) (queue.WorkQueue, error) {
-			lazy := newLazyQueue(func(_ context.Context, window time.Duration) (queue.WorkQueue, error) {
+			lazy := newLazyQueue(func(_ context.Context, window time.Duration) (queue.FeatureQueue, error) {
 				return memory.New(memory.Options{DeduplicationWindow: window, Clock: options.Clock})
 			})
 			q := store.From(bounds.bound(lazy, runtimeconfig.Producer{QueueType: queueMemory}, nil))
 			q.SetTimeout(time.Minute)
 			q.SetDeduplicationWindow(options.DeduplicationWindow)
 			_, err := lazy.ensureOpen(t.Context())
-			return struct{ store.Store }{q}, err // hides the methods of durable queues from the suite
+			return struct{ queue.FeatureQueue }{q}, err // hides the methods of durable queues from the suite
 		}}
 	}})
 }

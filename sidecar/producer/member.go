@@ -319,7 +319,7 @@ func (m *member) readOwner(ctx context.Context) {
 	last := *m.view.Load()
 	last.notPolled = false
 	if err == nil {
-		started := cmp.Or(m.queue.ServerStart(), last.serverStart)
+		started := cmp.Or(m.queue.serverStart(), last.serverStart)
 		if term != nil && (last.cause != nil || !started.Equal(last.serverStart) || term.loadMissingFrom(owner)) {
 			term.producer.QueueAnswers()
 		}

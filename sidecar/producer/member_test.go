@@ -27,8 +27,7 @@ import (
 
 // database is a queue that outlives its producers, as one in a server of its own does.
 type database struct {
-	queue.WorkQueue
-	queue.Inspector
+	queue.FeatureQueue
 	mu    sync.Mutex
 	owner queue.Owner
 	down  error // what every operation answers
@@ -41,7 +40,7 @@ func newDatabase(t *testing.T) *database {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = back.Close() })
-	return &database{WorkQueue: back, Inspector: back}
+	return &database{FeatureQueue: back}
 }
 
 func (d *database) fail(err error) {
@@ -62,7 +61,7 @@ func (d *database) Load(ctx context.Context, owner string, visit func(queue.Row)
 	if d.down != nil {
 		return queue.State{}, 0, d.down
 	}
-	state, epoch, err := d.WorkQueue.Load(ctx, owner, visit)
+	state, epoch, err := d.FeatureQueue.Load(ctx, owner, visit)
 	if err == nil {
 		d.owner = queue.Owner{Epoch: epoch, Address: owner}
 	}
@@ -73,7 +72,7 @@ func (d *database) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Bat
 	if err := d.broken(); err != nil {
 		return queue.Result{}, err
 	}
-	return d.WorkQueue.Apply(ctx, epoch, batch)
+	return d.FeatureQueue.Apply(ctx, epoch, batch)
 }
 
 func (d *database) Owner(context.Context) (queue.Owner, error) {
@@ -208,7 +207,7 @@ func newReplicas(t *testing.T, size int) *replicas {
 		p.options.Incarnation = protocol.Incarnation{PodUID: fmt.Sprint("uid-", i), BootNonce: "boot"}
 		p.options.PodName, p.options.Host = fmt.Sprint("orders-producer-", i), "127.0.0.1"
 		p.options.Lease = c.leases
-		p.options.OpenQueue = func(context.Context, time.Duration) (queue.WorkQueue, error) { return connection, nil }
+		p.options.OpenQueue = func(context.Context, time.Duration) (queue.FeatureQueue, error) { return connection, nil }
 		c.members = append(c.members, p)
 		c.connections = append(c.connections, connection)
 	}

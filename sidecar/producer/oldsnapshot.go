@@ -3,14 +3,21 @@ package producer
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/store"
 )
+
+// snapshotWatcher is a database that can name the session which holds its oldest snapshot.
+type snapshotWatcher interface {
+	OldSnapshot(context.Context) (holder string, age time.Duration, err error)
+}
 
 // checkSnapshot updates q.oldSnapshot, and logs a new one.
 func (q *lazyQueue) checkSnapshot(ctx context.Context) {
-	database, err := q.SnapshotWatcher()
+	database, err := store.As[snapshotWatcher](q.Adapter)
 	if err != nil {
 		return
 	}

@@ -9,13 +9,12 @@ import (
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
-var _ store.SnapshotWatcher = (*postgres.Queue)(nil)
+var _ snapshotWatcher = (*postgres.Queue)(nil)
 
 type behindSnapshot struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	age time.Duration
 }
 

@@ -71,7 +71,7 @@ type Options struct {
 	// over, Run returns ErrTakenOver instead of taking it back.
 	Exclusive bool
 	// OpenQueue replaces the back-end of the document's type, for tests.
-	OpenQueue func(ctx context.Context, window time.Duration) (queue.WorkQueue, error)
+	OpenQueue func(ctx context.Context, window time.Duration) (queue.FeatureQueue, error)
 }
 
 // DefaultOptions returns the options of a sidecar in a pod. place resolves paths and addresses.

@@ -27,7 +27,7 @@ func (q *lazyQueue) openPostgreSQL(o Options, document runtimeconfig.Producer) {
 	file := filepath.Join(o.QueueDir, key)
 	q.shared = true
 	q.version = func() string { return fingerprint(o.QueueDir) }
-	q.open = func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
+	q.open = func(ctx context.Context, window time.Duration) (queue.FeatureQueue, error) {
 		dsn, err := queuespec.ReadConnString(file)
 		if errors.Is(err, os.ErrNotExist) || errors.Is(err, queuespec.ErrEmptyConnString) {
 			return nil, fmt.Errorf("%w: Secret %q in namespace %s does not exist, or has no key %q",

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // Report returns what the sidecar would now report to the operator.
@@ -37,8 +38,8 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	default:
 		out = jobs.Report(stats)
 		out.RecoverNonce = document.RecoverNonce
-		if unused, err := m.queue.UnusedBytes(); err == nil {
-			out.Volume = volumeUsage(m.dataDir, unused, document, stats)
+		if files, err := store.As[interface{ UnusedBytes() int64 }](m.queue.Adapter); err == nil {
+			out.Volume = volumeUsage(m.dataDir, files.UnusedBytes(), document, stats)
 			out.LargestBatches = m.largestBatches()
 		}
 		scheduled := m.schedules().Report()

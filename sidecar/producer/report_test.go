@@ -76,7 +76,7 @@ func TestReportTellsOfWhatMayHeal(t *testing.T) {
 
 // What is not known yet is not told: it would be an alarm at each start.
 func TestAStandbyIsSilentBeforeItHasAskedTheQueue(t *testing.T) {
-	q := newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) {
+	q := newLazyQueue(func(context.Context, time.Duration) (queue.FeatureQueue, error) {
 		return nil, errors.New("password authentication failed")
 	})
 	m := &member{log: logr.Discard(), shared: true, queue: q}

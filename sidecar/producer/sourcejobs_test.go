@@ -21,7 +21,7 @@ import (
 type randomWrites struct {
 	t      *testing.T
 	random *rand.Rand
-	back   queue.WorkQueue
+	back   queue.FeatureQueue
 	lazy   *lazyQueue
 	epoch  queue.Epoch
 	refs   []queue.JobRef
@@ -41,7 +41,7 @@ func (w *randomWrites) write() {
 	if len(w.refs) > 0 {
 		ref, kind = w.refs[w.random.IntN(len(w.refs))], w.random.IntN(9)
 	}
-	change := func(q queue.WorkQueue) (err error) { _, err = q.Apply(ctx, w.epoch, batch); return err }
+	change := func(q queue.FeatureQueue) (err error) { _, err = q.Apply(ctx, w.epoch, batch); return err }
 	switch kind {
 	case 0, 1:
 		id := fmt.Sprintf([]string{"inbox|7|%024x", "inbox|a|b|%024x+", "other|7|%024x", "direct-%d"}[w.random.IntN(4)], len(w.refs))
@@ -52,13 +52,13 @@ func (w *randomWrites) write() {
 	case 3:
 		batch.Cancels = []queue.Cancel{{JobRef: ref, Final: w.random.IntN(2) == 0}}
 	case 4:
-		change = func(q queue.WorkQueue) error { return q.Drop(ctx, w.epoch, ref, "test") }
+		change = func(q queue.FeatureQueue) error { return q.Drop(ctx, w.epoch, ref, "test") }
 	case 5:
-		change = func(q queue.WorkQueue) (err error) { _, err = q.Redrive(ctx, w.epoch, ref, "test"); return err }
+		change = func(q queue.FeatureQueue) (err error) { _, err = q.Redrive(ctx, w.epoch, ref, "test"); return err }
 	default:
 		batch.DeadLetters = []queue.DeadLetterRequest{{JobRef: ref, Reason: "test"}}
 	}
-	for _, q := range []queue.WorkQueue{w.back, w.lazy}[w.random.IntN(2):] {
+	for _, q := range []queue.FeatureQueue{w.back, w.lazy}[w.random.IntN(2):] {
 		if err := change(q); err != nil && !errors.Is(err, queue.ErrNotFound) {
 			w.t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestASourcesJobsAreCountedAsTheQueueHasThem(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := &randomWrites{t: t, random: rand.New(rand.NewPCG(seed, 0)), back: back}
-		w.lazy = newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) { return back, nil })
+		w.lazy = newLazyQueue(func(context.Context, time.Duration) (queue.FeatureQueue, error) { return back, nil })
 		for round := range 8 {
 			w.load()
 			err := w.lazy.currentTally().ReadDeadLetters(func(after int64) ([]queue.DeadLetter, error) {

@@ -125,7 +125,7 @@ func TestIdleFlowWritesAfterASilentRestartOfItsDatabase(t *testing.T) {
 	t.Parallel()
 	c := newReplicas(t, 1)
 	p, server := c.members[0], &restartingServer{connection: c.connections[0]}
-	p.options.OpenQueue = func(context.Context, time.Duration) (queue.WorkQueue, error) { return server, nil }
+	p.options.OpenQueue = func(context.Context, time.Duration) (queue.FeatureQueue, error) { return server, nil }
 	p.start()
 	c.active()
 	for range 2 { // a write of the start cannot satisfy both rounds

@@ -151,10 +151,10 @@ func (c *tally) done() int {
 func succeed(context.Context, workpulling.Delivery) error { return nil }
 
 // keepOpen is a queue that several producers share.
-func keepOpen(q queue.WorkQueue) workpulling.Queue {
+func keepOpen(q queue.FeatureQueue) workpulling.Queue {
 	return func(context.Context, string, time.Duration) (queue.WorkQueue, error) { return notClosed{q}, nil }
 }
 
-type notClosed struct{ queue.WorkQueue }
+type notClosed struct{ queue.FeatureQueue }
 
 func (notClosed) Close() error { return nil }

@@ -119,7 +119,7 @@ func watchLog(text string) (logr.Logger, func() bool) {
 
 // slowQueue answers no store until released is closed.
 type slowQueue struct {
-	queue.WorkQueue
+	queue.FeatureQueue
 	released <-chan struct{}
 	storing  chan struct{}
 }
@@ -128,7 +128,7 @@ func newSlowQueue(t *testing.T, released <-chan struct{}) slowQueue {
 	q, err := workpulling.Memory()(t.Context(), "jobs", time.Hour)
 	wantError(t, err, nil)
 	t.Cleanup(func() { _ = q.Close() })
-	return slowQueue{q, released, make(chan struct{}, 100)}
+	return slowQueue{q.(queue.FeatureQueue), released, make(chan struct{}, 100)}
 }
 
 func (q slowQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
@@ -140,5 +140,5 @@ func (q slowQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Bat
 			return queue.Result{}, ctx.Err()
 		}
 	}
-	return q.WorkQueue.Apply(ctx, epoch, batch)
+	return q.FeatureQueue.Apply(ctx, epoch, batch)
 }

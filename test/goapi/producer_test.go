@@ -264,7 +264,7 @@ func TestFencedProducerSaysSo(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = shared.Close() })
-	options := quick(keepOpen(shared))
+	options := quick(keepOpen(shared.(queue.FeatureQueue)))
 	first, err := workpulling.NewProducer(options)
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 const (
@@ -25,7 +24,7 @@ const (
 // Keeper holds the summaries of one flow. It is safe for concurrent use, except that Sweep needs
 // a single caller.
 type Keeper struct {
-	queue store.Store
+	queue queue.FeatureQueue
 
 	mu        sync.Mutex // guards the fields of this group
 	recent    []Summary  // indexed by the sequence modulo recentJobs
@@ -36,7 +35,7 @@ type Keeper struct {
 }
 
 // NewKeeper returns a keeper that stores summaries in q.
-func NewKeeper(q store.Store) *Keeper {
+func NewKeeper(q queue.FeatureQueue) *Keeper {
 	return &Keeper{queue: q, recent: make([]Summary, recentJobs), unwritten: map[int64]Summary{}}
 }
 
@@ -104,7 +103,7 @@ func (k *Keeper) writeAfter(ctx context.Context, epoch queue.Epoch, commit *Comm
 // summary with the sequence 0, which no job has, so no release lists or sweeps it.
 func (k *Keeper) RecordEviction(ctx context.Context, epoch queue.Epoch, endedAt time.Time) error {
 	record := Summary{EndedAt: TimeOf(endedAt)}
-	return ignoreUnsupported(k.queue.WriteMetadata(ctx, epoch, []queue.Metadata{record.encode()}, nil))
+	return k.queue.WriteMetadata(ctx, epoch, []queue.Metadata{record.encode()}, nil)
 }
 
 // EvictedTo returns the time of the latest RecordEviction, or the zero time.

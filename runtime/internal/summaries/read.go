@@ -49,13 +49,16 @@ func (k *Keeper) Read(ctx context.Context, refs []queue.JobRef) ([]Summary, erro
 		keys[i] = keyOf(ref.StoreSeq)
 	}
 	values, err := k.queue.ReadMetadata(ctx, keys)
+	if errors.Is(err, errors.ErrUnsupported) {
+		err = nil // a plain queue has none
+	}
 	found := make([]Summary, len(refs))
 	for i, value := range values {
 		if s := decode(queue.Metadata{Key: keys[i], Value: value}); s.Ref() == refs[i] {
 			found[i] = s
 		}
 	}
-	return found, ignoreUnsupported(err)
+	return found, err
 }
 
 // List returns one page of the stored summaries between two sequences, including stale ones, but
@@ -73,13 +76,5 @@ func (k *Keeper) List(ctx context.Context, after, before int64, limit int, skip 
 	if len(stored) == limit {
 		next = seqOf(stored[limit-1].Key)
 	}
-	return found, next, ignoreUnsupported(err)
-}
-
-// ignoreUnsupported treats a queue that cannot keep a kind of record as having none.
-func ignoreUnsupported(err error) error {
-	if errors.Is(err, errors.ErrUnsupported) {
-		return nil
-	}
-	return err
+	return found, next, err
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 const (
@@ -52,11 +51,11 @@ func (k *Keeper) Sweep(ctx context.Context, epoch queue.Epoch) error {
 // page stays while its oldest job has one.
 func (k *Keeper) stale(ctx context.Context, found []Summary, callbacks *pendingCallbacks) (removals []queue.Metadata, _ error) {
 	oldest := slices.MinFunc(found, func(a, b Summary) int { return cmp.Compare(a.EndedAt, b.EndedAt) })
-	results, err := k.queue.ReadResults(ctx, []string{oldest.ID}, store.WithoutBodies)
+	results, err := k.queue.ReadResults(ctx, []string{oldest.ID}, queue.WithoutBodies)
 	if err != nil || results[0].JobRef == oldest.Ref() {
 		return nil, err
 	}
-	results, err = k.queue.ReadResults(ctx, idsOf(found), store.WithoutBodies)
+	results, err = k.queue.ReadResults(ctx, idsOf(found), queue.WithoutBodies)
 	if err := cmp.Or(err, callbacks.update(ctx, k.queue)); err != nil {
 		return nil, err
 	}
@@ -83,7 +82,7 @@ type pendingCallbacks struct {
 }
 
 // update adds the callbacks that are new since the previous call.
-func (p *pendingCallbacks) update(ctx context.Context, q queue.CallbackKeeper) error {
+func (p *pendingCallbacks) update(ctx context.Context, q queue.FeatureQueue) error {
 	for len(p.jobs) < maxCallbacks {
 		callbacks, _, err := q.ListCallbacks(ctx, p.last, page)
 		for _, c := range callbacks {
@@ -91,7 +90,7 @@ func (p *pendingCallbacks) update(ctx context.Context, q queue.CallbackKeeper) e
 			p.last = c.Number
 		}
 		if len(callbacks) < page {
-			return ignoreUnsupported(err)
+			return err
 		}
 	}
 	return nil

@@ -77,7 +77,8 @@ func (p *producer) do(a delivery.Action) {
 	switch a := a.(type) {
 	case delivery.LoadQueue:
 		p.loads++
-		ev := delivery.Loaded{Op: a.Op, Err: p.loadErr}
+		_, hasFeatures := p.q.(queue.FeatureQueue)
+		ev := delivery.Loaded{Op: a.Op, Plain: !hasFeatures, Err: p.loadErr}
 		if ev.Err == nil {
 			ev.State, ev.Epoch, ev.Err = p.q.Load(ctx, p.name, func(r queue.Row) error { ev.Rows = append(ev.Rows, r); return nil })
 		}

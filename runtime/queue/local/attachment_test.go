@@ -20,7 +20,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
-	adapter "github.com/workpulling/workpulling/runtime/store"
 	"github.com/workpulling/workpulling/test/seeds"
 )
 
@@ -288,8 +287,8 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 			}
 			head := result
 			head.Body, head.Omitted = nil, "" // only a read of the body would find its damage
-			for maxBytes, want := range map[int64]queue.StoredResult{adapter.WithoutBodies: head, 1 << 20: result} {
-				got, err := adapter.From(q).ReadResults(t.Context(), []string{"unknown", "job-2"}, maxBytes)
+			for maxBytes, want := range map[int64]queue.StoredResult{queue.WithoutBodies: head, 1 << 20: result} {
+				got, err := q.ReadResults(t.Context(), []string{"unknown", "job-2"}, maxBytes)
 				if diff := cmp.Diff([]queue.StoredResult{{}, want}, got); diff != "" || err != nil {
 					t.Errorf("the results within %d bytes: error %v (-want +got):\n%s", maxBytes, err, diff)
 				}

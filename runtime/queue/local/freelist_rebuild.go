@@ -12,7 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/workpulling/workpulling/internal/base/posix"
-	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // adviceInterval is how long bbolt may read single pages while it opens a file.
@@ -39,7 +39,7 @@ func openWithReadAhead(ctx context.Context, path string, options bolt.Options) (
 					address, bytes = findMapping(path)
 				}
 				posix.EnableReadAhead(address, bytes) // repeated, because bbolt's own advice can come later
-				loadprogress.Report(ctx, fmt.Sprintf("file checked, listing its free pages for %s", now.Sub(began).Round(time.Second)))
+				store.ReportProgress(ctx, fmt.Sprintf("file checked, listing its free pages for %s", now.Sub(began).Round(time.Second)))
 			}
 		}
 	})

@@ -25,7 +25,7 @@ func (read attachmentReader) checkpoint(e *ledger.Entry) []byte {
 	return slices.Clone(value)
 }
 
-// Inspect implements queue.Inspector.
+// Inspect implements queue.FeatureQueue.
 func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
 	details, err := readView(ctx, q, func(v *view) (queue.JobDetails, error) {
 		v = v.locked()
@@ -42,7 +42,7 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails
 	return details, details.MessageID != "", err
 }
 
-// DescribeJobs implements queue.Inspector.
+// DescribeJobs implements queue.FeatureQueue.
 func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
 	seqs = slices.Clone(seqs)
 	return readView(ctx, q, func(v *view) ([]queue.JobInfo, error) {
@@ -70,7 +70,7 @@ func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo
 	})
 }
 
-// ScanJobs implements queue.Inspector. A scan for one status reads only that status's bucket.
+// ScanJobs implements queue.FeatureQueue. A scan for one status reads only that status's bucket.
 func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobInfo, int64, error) {
 	buckets := []bucket{rows, tombs, dead}
 	if scan.Status != "" {

@@ -7,8 +7,7 @@ import (
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 )
 
-// ReadTypes returns the CloudEvents type of each stored job or dead letter, without reading its
-// payload. The type is empty for any other sequence, and for a job that has none of its own.
+// ReadTypes implements queue.FeatureQueue.
 func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
 	seqs = slices.Clone(seqs)
 	return readView(ctx, q, func(v *view) ([]string, error) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
@@ -34,7 +33,7 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	}
 	state, epoch, err := q.takeOwnership(ctx, owner)
 	if err == nil {
-		state.Capabilities, state.CanReplace, state.DeadKeys = protocol.AllCapabilities, true, deadKeys
+		state.DeadKeys = deadKeys
 	}
 	return state, epoch, err
 }

@@ -123,15 +123,8 @@ type Queue struct {
 }
 
 var _ interface {
-	queue.WorkQueue
-	queue.Deduplicating
-	queue.OrphanKeeper
-	queue.Auditor
+	queue.FeatureQueue
 	queue.Roomy
-	queue.Inspector
-	queue.ResultKeeper
-	queue.CallbackKeeper
-	queue.MetadataKeeper
 } = (*Queue)(nil)
 
 // Open opens or creates the queue of one flow. Its errors wrap ErrLocked, ErrOtherFlow, queue.ErrUnsupportedFormat or
@@ -268,7 +261,7 @@ func (q *Queue) replayGroup(fields []byte) error {
 	return nil
 }
 
-// SetDeduplicationWindow implements queue.Deduplicating.
+// SetDeduplicationWindow implements queue.FeatureQueue.
 func (q *Queue) SetDeduplicationWindow(window time.Duration) { q.window.Store(int64(window)) }
 
 // Close implements queue.WorkQueue. It waits for the commit in progress and fails queued writes. It

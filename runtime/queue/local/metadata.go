@@ -26,7 +26,7 @@ func parseMetadataKey(part []byte) string {
 	return ""
 }
 
-// WriteMetadata implements queue.MetadataKeeper. Its callbacks do not use the reserve, unlike those
+// WriteMetadata implements queue.FeatureQueue. Its callbacks do not use the reserve, unlike those
 // of jobs, so their reasons are never truncated. If a full volume cannot take many removals at once,
 // they are made in several steps, in their order.
 func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
@@ -87,7 +87,7 @@ func (d *draft) addCallbacksAndAllocate(callbacks []queue.Callback, cost int64) 
 	return d.allocate(cost)
 }
 
-// ReadMetadata implements queue.MetadataKeeper.
+// ReadMetadata implements queue.FeatureQueue.
 func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
 	keys = slices.Clone(keys)
 	return readView(ctx, q, func(v *view) ([][]byte, error) {
@@ -110,7 +110,7 @@ func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, erro
 	})
 }
 
-// ListMetadata implements queue.MetadataKeeper.
+// ListMetadata implements queue.FeatureQueue.
 func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error) {
 	return readView(ctx, q, func(v *view) (found []queue.Metadata, _ error) {
 		scan, err := v.scanMetadata(after, before)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // series describes attachments that are numbered in the order of their arrival.
@@ -171,18 +170,16 @@ func (read attachmentReader) callback(n int64) (queue.Callback, error) {
 	return ledger.DecodeCallback(value)
 }
 
-// ReadResult implements queue.ResultKeeper.
+// ReadResult implements queue.FeatureQueue.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
 	return q.readResult(ctx, messageID, true)
 }
 
-// ReadResults is ReadResult for many ids. An id without a result has the zero value.
-// The list ends after the result with which the bodies reach maxBytes. If that is 0, it has every id
-// and no bodies.
+// ReadResults implements queue.FeatureQueue.
 func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
 	// Each id has its own view, because a view of the whole list would block the writer.
-	return store.ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) {
-		return q.readResult(ctx, id, maxBytes != store.WithoutBodies)
+	return ledger.ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) {
+		return q.readResult(ctx, id, maxBytes != queue.WithoutBodies)
 	})
 }
 
@@ -197,7 +194,7 @@ func (q *Queue) readResult(ctx context.Context, messageID string, withBody bool)
 	return result, result.MessageID != "", err
 }
 
-// TrimResults implements queue.ResultKeeper.
+// TrimResults implements queue.FeatureQueue.
 func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
 	var removed int
 	var left queue.ResultTotals
@@ -258,7 +255,7 @@ func (d *draft) removeResult(n int64, head resultHead) error {
 	return nil
 }
 
-// ListCallbacks implements queue.CallbackKeeper.
+// ListCallbacks implements queue.FeatureQueue.
 func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
 	var pending int64
 	callbacks, err := readView(ctx, q, func(v *view) (callbacks []queue.Callback, err error) {
@@ -283,7 +280,7 @@ func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]qu
 	return callbacks, pending, nil
 }
 
-// RemoveCallbacks implements queue.CallbackKeeper.
+// RemoveCallbacks implements queue.FeatureQueue.
 func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
 	numbers = slices.Clone(numbers)
 	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error {

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // coldBacklog is a queue whose file can be taken out of the page cache.
@@ -143,7 +143,7 @@ func TestColdBacklogIsNotReadPageByPage(t *testing.T) {
 
 func TestOpenReportsItsProgress(t *testing.T) {
 	var reports []string
-	newColdBacklog(t, 3*os.Getpagesize()/4096, 1e6).load(loadprogress.With(t.Context(), func(progress string) { reports = append(reports, progress) }))
+	newColdBacklog(t, 3*os.Getpagesize()/4096, 1e6).load(store.WithProgress(t.Context(), func(progress string) { reports = append(reports, progress) }))
 	if len(reports) < 2 || !strings.HasSuffix(reports[1], " MiB checked") || reports[0] == reports[1] {
 		t.Errorf("reports %q, want a rising count of MiB", reports)
 	}

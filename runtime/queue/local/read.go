@@ -49,16 +49,16 @@ func (q *Queue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]
 	})
 }
 
-// ListOrphans implements queue.OrphanKeeper.
-func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.Orphan, error) {
-	return readView(ctx, q, func(v *view) ([]queue.Orphan, error) {
-		var orphans []queue.Orphan
+// ListOrphans implements queue.FeatureQueue.
+func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.JobInfo, error) {
+	return readView(ctx, q, func(v *view) ([]queue.JobInfo, error) {
+		var orphans []queue.JobInfo
 		changed := v.changed()
 		for _, b := range [...]bucket{rows, dead, tombs} {
 			found := 0
 			if err := v.scan(b, changed, after, func(e ledger.Entry) (bool, error) {
 				if found < limit && !e.Accepted && e.StoredAt.Before(before) {
-					orphans = append(orphans, e.Orphan())
+					orphans = append(orphans, e.Info())
 					found++
 				}
 				return found < limit, ctx.Err()
@@ -66,12 +66,12 @@ func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, 
 				return nil, err
 			}
 		}
-		slices.SortFunc(orphans, func(a, b queue.Orphan) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
+		slices.SortFunc(orphans, func(a, b queue.JobInfo) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
 		return orphans[:min(len(orphans), max(limit, 0))], nil
 	})
 }
 
-// ListAudit implements queue.Auditor.
+// ListAudit implements queue.FeatureQueue.
 func (q *Queue) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
 	return readView(ctx, q, func(v *view) ([]queue.AuditLine, error) { return v.auditAfter(after, limit) })
 }

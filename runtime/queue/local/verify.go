@@ -14,8 +14,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/workpulling/workpulling/internal/base/posix"
-	"github.com/workpulling/workpulling/runtime/internal/loadprogress"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 const (
@@ -50,7 +50,7 @@ func verifyPages(ctx context.Context, tx *bolt.Tx, path string) error {
 	pageBytes := tx.DB().Info().PageSize
 	v := pageVerifier{data: data, pageBytes: uint64(pageBytes), seen: make([]bool, len(data)/pageBytes)}
 	v.report = func(pages int) {
-		loadprogress.Report(ctx, fmt.Sprintf("%d of at most %d MiB checked", pages*pageBytes>>20, len(data)>>20))
+		store.ReportProgress(ctx, fmt.Sprintf("%d of at most %d MiB checked", pages*pageBytes>>20, len(data)>>20))
 	}
 	if err := v.file(tx); err != nil {
 		return fmt.Errorf("%w: damaged queue.db: %w", queue.ErrConflict, err)

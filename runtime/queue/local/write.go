@@ -85,7 +85,7 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 	return err
 }
 
-// Erase implements queue.Eraser.
+// Erase implements queue.FeatureQueue.
 func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
 	return q.write(ctx, epoch, 0, func(d *draft, now time.Time) error {
 		_, result, err := attachmentReader(d.attachment).resultOf(ref.MessageID)
@@ -105,7 +105,7 @@ func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, 
 	})
 }
 
-// AcceptOrphan implements queue.OrphanKeeper.
+// AcceptOrphan implements queue.FeatureQueue.
 func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
 	_, err := q.applyAudited(ctx, epoch, queue.AuditAcceptOrphan, audit, func(d *draft, now time.Time) (ledger.Change, error) {
 		return ledger.AcceptOrphan(d, ref, now)

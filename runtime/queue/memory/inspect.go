@@ -7,7 +7,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// Inspect implements queue.Inspector.
+// Inspect implements queue.FeatureQueue.
 func (q *Queue) Inspect(ctx context.Context, messageID string) (details queue.JobDetails, ok bool, err error) {
 	err = q.read(ctx, func() {
 		var e ledger.Entry
@@ -22,7 +22,7 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (details queue.Jo
 	return details, ok, err
 }
 
-// DescribeJobs implements queue.Inspector.
+// DescribeJobs implements queue.FeatureQueue.
 func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
 	jobs := make([]queue.JobInfo, len(seqs))
 	err := q.read(ctx, func() {
@@ -35,7 +35,7 @@ func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo
 	return jobs, err
 }
 
-// ScanJobs implements queue.Inspector.
+// ScanJobs implements queue.FeatureQueue.
 func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queue.JobInfo, next int64, err error) {
 	err = q.read(ctx, func() {
 		examined, last := 0, scan.After

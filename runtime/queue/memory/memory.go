@@ -58,16 +58,8 @@ type Queue struct {
 }
 
 var (
-	_ queue.WorkQueue      = (*Queue)(nil)
-	_ queue.Deduplicating  = (*Queue)(nil)
-	_ queue.Immediate      = (*Queue)(nil)
-	_ queue.OrphanKeeper   = (*Queue)(nil)
-	_ queue.Auditor        = (*Queue)(nil)
-	_ queue.Eraser         = (*Queue)(nil)
-	_ queue.Inspector      = (*Queue)(nil)
-	_ queue.ResultKeeper   = (*Queue)(nil)
-	_ queue.CallbackKeeper = (*Queue)(nil)
-	_ queue.MetadataKeeper = (*Queue)(nil)
+	_ queue.FeatureQueue = (*Queue)(nil)
+	_ queue.Immediate    = (*Queue)(nil)
 )
 
 // New returns an empty queue. It fails only if Options.LossFile cannot be opened or Options.Random fails.
@@ -95,7 +87,7 @@ func New(options Options) (*Queue, error) {
 	return q, nil
 }
 
-// SetDeduplicationWindow implements queue.Deduplicating.
+// SetDeduplicationWindow implements queue.FeatureQueue.
 func (q *Queue) SetDeduplicationWindow(window time.Duration) { q.window.Store(int64(window)) }
 
 // Immediate implements queue.Immediate. The loss file is a few bytes in the page cache.
@@ -130,7 +122,7 @@ func (q *Queue) Load(ctx context.Context, _ string, visit func(queue.Row) error)
 	q.epoch++
 	return queue.State{
 		Cursor: q.cursor, DeadLetters: int64(q.rows.dead), Lost: q.loss.lost(), Secret: q.secret, Workers: slices.Clone(q.workers),
-		Capabilities: protocol.AllCapabilities, CanReplace: true, DeadKeys: deadKeys,
+		DeadKeys: deadKeys,
 	}, q.epoch, nil
 }
 
@@ -220,7 +212,7 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 	})
 }
 
-// Erase implements queue.Eraser.
+// Erase implements queue.FeatureQueue.
 func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
 	return q.write(ctx, epoch, func(now time.Time) error {
 		var result queue.JobRef
@@ -238,7 +230,7 @@ func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, 
 	})
 }
 
-// AcceptOrphan implements queue.OrphanKeeper.
+// AcceptOrphan implements queue.FeatureQueue.
 func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
 	return q.applyAudited(ctx, epoch, queue.AuditAcceptOrphan, audit, func(now time.Time) (ledger.Change, error) {
 		return ledger.AcceptOrphan(q.rows, ref, now)

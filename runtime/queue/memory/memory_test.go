@@ -40,7 +40,7 @@ func TestContractWhenIDsShareOneHash(t *testing.T) {
 	}})
 }
 
-// The suite and whole flows ask nothing of a back-end that it does not announce.
+// The suite and whole flows ask no job feature of a plain queue.
 func TestQueueWithoutCapabilities(t *testing.T) {
 	basic := queuetest.Backend{Volatile: true, New: func(t testing.TB, options queuetest.Options) queuetest.Place {
 		return queuetest.Place{Open: func(flow string) (queue.WorkQueue, error) {

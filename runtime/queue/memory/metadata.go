@@ -26,7 +26,7 @@ func newMetadataTree() *btree.BTree[metadata] {
 	return btree.New(degree, func(a, b metadata) bool { return a.key() < b.key() })
 }
 
-// ReadMetadata implements queue.MetadataKeeper.
+// ReadMetadata implements queue.FeatureQueue.
 func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
 	values := make([][]byte, len(keys))
 	err := q.read(ctx, func() {
@@ -39,7 +39,7 @@ func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, erro
 	return values, err
 }
 
-// ListMetadata implements queue.MetadataKeeper.
+// ListMetadata implements queue.FeatureQueue.
 func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) (found []queue.Metadata, err error) {
 	err = q.read(ctx, func() {
 		q.metadata.AscendRange(metadataKey(after+"\x00"), metadataKey(before), func(m metadata) bool {
@@ -52,7 +52,7 @@ func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit in
 	return found, err
 }
 
-// WriteMetadata implements queue.MetadataKeeper.
+// WriteMetadata implements queue.FeatureQueue.
 func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
 	if err := ledger.CheckMetadata(changes); err != nil {
 		return err

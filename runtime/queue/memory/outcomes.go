@@ -45,7 +45,7 @@ func (r *results) remove(e *list.Element) {
 	r.totals.Bytes -= ledger.ResultBytes(result)
 }
 
-// ReadResult implements queue.ResultKeeper.
+// ReadResult implements queue.FeatureQueue.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (result queue.StoredResult, ok bool, err error) {
 	err = q.read(ctx, func() {
 		if e := q.results.byID[messageID]; e != nil {
@@ -56,7 +56,12 @@ func (q *Queue) ReadResult(ctx context.Context, messageID string) (result queue.
 	return result, ok, err
 }
 
-// TrimResults implements queue.ResultKeeper.
+// ReadResults implements queue.FeatureQueue.
+func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
+	return ledger.ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) { return q.ReadResult(ctx, id) })
+}
+
+// TrimResults implements queue.FeatureQueue.
 func (q *Queue) TrimResults(
 	ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int,
 ) (removed int, left queue.ResultTotals, err error) {
@@ -133,13 +138,13 @@ func (c *callbacks) list(after int64, limit int) (found []queue.Callback) {
 	return found
 }
 
-// ListCallbacks implements queue.CallbackKeeper.
+// ListCallbacks implements queue.FeatureQueue.
 func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) (found []queue.Callback, pending int64, err error) {
 	err = q.read(ctx, func() { found, pending = q.callbacks.list(after, limit), int64(q.callbacks.pending) })
 	return found, pending, err
 }
 
-// RemoveCallbacks implements queue.CallbackKeeper.
+// RemoveCallbacks implements queue.FeatureQueue.
 func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
 	return q.write(ctx, epoch, func(time.Time) error {
 		q.callbacks.remove(numbers)

@@ -45,17 +45,17 @@ func (q *Queue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]
 	return letters, err
 }
 
-// ListOrphans implements queue.OrphanKeeper.
-func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.Orphan, error) {
+// ListOrphans implements queue.FeatureQueue.
+func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.JobInfo, error) {
 	entries, err := q.list(ctx, after, limit, func(e *ledger.Entry) bool { return !e.Accepted && e.StoredAt.Before(before) })
-	orphans := make([]queue.Orphan, len(entries))
+	orphans := make([]queue.JobInfo, len(entries))
 	for i, e := range entries {
-		orphans[i] = e.Orphan()
+		orphans[i] = e.Info()
 	}
 	return orphans, err
 }
 
-// ListAudit implements queue.Auditor.
+// ListAudit implements queue.FeatureQueue.
 func (q *Queue) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
 	var lines []queue.AuditLine
 	err := q.read(ctx, func() { lines = q.audit.list(after, limit) })
@@ -92,8 +92,7 @@ func (q *Queue) read(ctx context.Context, reader func()) error {
 	return nil
 }
 
-// ReadTypes returns the CloudEvents type of each stored job or dead letter, without reading its
-// payload. The type is empty for any other sequence, and for a job that has none of its own.
+// ReadTypes implements queue.FeatureQueue.
 func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
 	types := make([]string, len(seqs))
 	err := q.read(ctx, func() {

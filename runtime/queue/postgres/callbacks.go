@@ -36,7 +36,7 @@ func (w *writer) callbacks(added []queue.Callback, delivered []int64) {
 	}
 }
 
-// ListCallbacks implements queue.CallbackKeeper.
+// ListCallbacks implements queue.FeatureQueue.
 func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
 	var pending int64
 	found, err := collect(ctx, q, func(row pgx.CollectableRow) (queue.Callback, error) { return scanCallback(row, &pending) },
@@ -61,7 +61,7 @@ func scanCallback(row pgx.CollectableRow, pending *int64) (queue.Callback, error
 
 func noCallback(c queue.Callback) bool { return c.Number == 0 }
 
-// RemoveCallbacks implements queue.CallbackKeeper.
+// RemoveCallbacks implements queue.FeatureQueue.
 func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
 	numbers = slices.Clone(numbers)
 	do := func(t *transaction, _ time.Time) error {

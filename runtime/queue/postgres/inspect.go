@@ -30,7 +30,7 @@ func infoOf(e ledger.Entry) queue.JobInfo {
 	return e.Info()
 }
 
-// Inspect implements queue.Inspector.
+// Inspect implements queue.FeatureQueue.
 func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
 	found, err := collect(ctx, q, func(row pgx.CollectableRow) (d queue.JobDetails, _ error) {
 		var history [][]byte
@@ -44,7 +44,7 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails
 	return found[0], true, nil
 }
 
-// DescribeJobs implements queue.Inspector.
+// DescribeJobs implements queue.FeatureQueue.
 func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
 	found, err := collect(ctx, q, scanOnlyAccepted, q.sql.describe, q.flow, seqs)
 	if err != nil {
@@ -61,7 +61,7 @@ func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo
 	return jobs, nil
 }
 
-// ScanJobs implements queue.Inspector. The server filters, and also sends the last job that it may
+// ScanJobs implements queue.FeatureQueue. The server filters, and also sends the last job that it may
 // examine, which says where to continue.
 func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queue.JobInfo, next int64, _ error) {
 	status := ledger.StatusOf(scan.Status)

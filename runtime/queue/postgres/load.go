@@ -123,7 +123,7 @@ func (t *transaction) takeOwnership(ctx context.Context, owner string, deadKeys 
 	}
 	m := ownership{epoch: t.flow.epoch + 1, writer: string(random[:]), owner: owner}
 	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: FlowFormat, Secret: queue.Secret(t.flow.secret)}
-	state.Capabilities, state.CanReplace, state.DeadKeys = protocol.AllCapabilities, true, deadKeys
+	state.DeadKeys = deadKeys
 	b := &pgx.Batch{}
 	b.Queue(t.sql.workers, t.q.flow).Query(func(rows pgx.Rows) (err error) {
 		state.Workers, err = pgx.CollectRows(rows, scanWorker)

@@ -88,7 +88,7 @@ func (w *writer) metadata(sealed map[string][]byte) {
 	}
 }
 
-// ReadMetadata implements queue.MetadataKeeper.
+// ReadMetadata implements queue.FeatureQueue.
 func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
 	if len(keys) == 0 {
 		return nil, nil
@@ -99,7 +99,7 @@ func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, erro
 	}, q.sql.readMetadata, q.flow, bytesOf(keys))
 }
 
-// ListMetadata implements queue.MetadataKeeper. It reads on past damaged values, because callers take
+// ListMetadata implements queue.FeatureQueue. It reads on past damaged values, because callers take
 // a short page for the last.
 func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) (found []queue.Metadata, _ error) {
 	for more := true; more && len(found) < limit; {
@@ -116,7 +116,7 @@ func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit in
 	return found, nil
 }
 
-// WriteMetadata implements queue.MetadataKeeper.
+// WriteMetadata implements queue.FeatureQueue.
 func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
 	if err := ledger.CheckMetadata(changes); err != nil {
 		return err

@@ -191,6 +191,8 @@ type pair struct {
 	turn   atomic.Int64
 }
 
+var _ queue.FeatureQueue = (*pair)(nil)
+
 func (p *pair) next() *postgres.Queue { return p.queues[p.turn.Add(1)%2] }
 
 func (p *pair) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
@@ -277,6 +279,32 @@ func (p *pair) ListMetadata(ctx context.Context, after, before string, limit int
 
 func (p *pair) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
 	return p.next().WriteMetadata(ctx, epoch, changes, callbacks)
+}
+
+func (p *pair) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
+	return p.next().ReadResults(ctx, ids, maxBytes)
+}
+
+func (p *pair) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
+	return p.next().ReadTypes(ctx, seqs)
+}
+
+func (p *pair) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.JobInfo, error) {
+	return p.next().ListOrphans(ctx, before, after, limit)
+}
+
+func (p *pair) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
+	return p.next().AcceptOrphan(ctx, epoch, ref, audit)
+}
+
+func (p *pair) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
+	return p.next().ListAudit(ctx, after, limit)
+}
+
+func (p *pair) SetDeduplicationWindow(window time.Duration) {
+	for _, q := range p.queues {
+		q.SetDeduplicationWindow(window)
+	}
 }
 
 func (p *pair) Close() error { return errors.Join(p.queues[0].Close(), p.queues[1].Close()) }

@@ -113,17 +113,10 @@ type Queue struct {
 }
 
 var (
-	_ queue.WorkQueue      = (*Queue)(nil)
-	_ queue.Deduplicating  = (*Queue)(nil)
-	_ queue.OrphanKeeper   = (*Queue)(nil)
-	_ queue.Auditor        = (*Queue)(nil)
+	_ queue.FeatureQueue   = (*Queue)(nil)
 	_ queue.StrandedLister = (*Queue)(nil)
 	_ queue.Successor      = (*Queue)(nil)
 	_ queue.Shared         = (*Queue)(nil)
-	_ queue.Inspector      = (*Queue)(nil)
-	_ queue.ResultKeeper   = (*Queue)(nil)
-	_ queue.CallbackKeeper = (*Queue)(nil)
-	_ queue.MetadataKeeper = (*Queue)(nil)
 )
 
 // New connects, creates or migrates the tables, and returns the queue of one flow. Its errors wrap ErrConnectionString,
@@ -213,7 +206,7 @@ func (q *Queue) Continue(former queue.WorkQueue) {
 	}
 }
 
-// SetDeduplicationWindow implements queue.Deduplicating.
+// SetDeduplicationWindow implements queue.FeatureQueue.
 func (q *Queue) SetDeduplicationWindow(window time.Duration) { q.window.Store(int64(window)) }
 
 // Close implements queue.WorkQueue. It waits for a transaction that is under way; what is still waiting ends with an error.

@@ -116,18 +116,18 @@ func (q *Queue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]
 	return letters, err
 }
 
-// ListOrphans implements queue.OrphanKeeper.
-func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.Orphan, error) {
+// ListOrphans implements queue.FeatureQueue.
+func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.JobInfo, error) {
 	found, err := collect(ctx, q, scanEntry, q.sql.orphans, q.flow, after, before.UnixNano(), max(limit, 0))
 	slices.SortFunc(found, func(a, b ledger.Entry) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
-	orphans := make([]queue.Orphan, min(len(found), max(limit, 0)))
+	orphans := make([]queue.JobInfo, min(len(found), max(limit, 0)))
 	for i := range orphans {
-		orphans[i] = found[i].Orphan()
+		orphans[i] = infoOf(found[i])
 	}
 	return orphans, err
 }
 
-// ListAudit implements queue.Auditor.
+// ListAudit implements queue.FeatureQueue.
 func (q *Queue) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
 	if after > math.MaxInt64 {
 		return nil, ctx.Err()
@@ -167,8 +167,7 @@ func collect[T any](ctx context.Context, q *Queue, scan pgx.RowToFunc[T], sql st
 	return found, nil
 }
 
-// ReadTypes returns the CloudEvents type of each stored job or dead letter, without reading its
-// payload. The type is empty for any other sequence, and for a job that has none of its own.
+// ReadTypes implements queue.FeatureQueue.
 func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
 	return collect(ctx, q, func(row pgx.CollectableRow) (string, error) {
 		var b body

@@ -67,7 +67,7 @@ func scanResult(row pgx.CollectableRow, rest ...any) (queue.StoredResult, error)
 	return result, err
 }
 
-// ReadResult implements queue.ResultKeeper.
+// ReadResult implements queue.FeatureQueue.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
 	results, err := q.ReadResults(ctx, []string{messageID}, 1)
 	if err != nil {
@@ -76,9 +76,7 @@ func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredR
 	return results[0], results[0].MessageID != "", nil
 }
 
-// ReadResults is ReadResult for many ids in one query. An id without a result has the zero value.
-// The list ends after the result with which the bodies reach maxBytes. If that is 0, it has every id
-// and no bodies.
+// ReadResults implements queue.FeatureQueue.
 func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
 	type numbered struct {
 		queue.StoredResult
@@ -104,7 +102,7 @@ func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) (
 	return results[:end], nil
 }
 
-// Erase implements queue.Eraser. It commits alone, so that the result it reads is the latest.
+// Erase implements queue.FeatureQueue. It commits alone, so that the result it reads is the latest.
 func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
 	do := func(t *transaction, now time.Time) error {
 		rows, _ := t.conn.Query(ctx, q.sql.readResults, q.flow, bytesOf([]string{ref.MessageID}), 0) // rows has the error too
@@ -169,7 +167,7 @@ type batcher interface {
 	SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults
 }
 
-// TrimResults implements queue.ResultKeeper. It takes the flow's lock only if there is something to
+// TrimResults implements queue.FeatureQueue. It takes the flow's lock only if there is something to
 // remove.
 func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
 	first, err := q.planTrim(ctx, q.pool, bounds, min(limit, 1))

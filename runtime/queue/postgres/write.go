@@ -138,7 +138,7 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 	return err
 }
 
-// AcceptOrphan implements queue.OrphanKeeper.
+// AcceptOrphan implements queue.FeatureQueue.
 func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
 	_, err := q.applyAudited(ctx, epoch, ref, queue.AuditAcceptOrphan, audit, func(v ledger.View, now time.Time) (ledger.Change, error) {
 		return ledger.AcceptOrphan(v, ref, now)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -79,7 +78,7 @@ func (c *Clock) Advance(d time.Duration) {
 	c.now = c.now.Add(d)
 }
 
-// Run runs the whole suite.
+// Run runs the suite for plain jobs, and for a queue.FeatureQueue also that of the job features.
 func Run(t *testing.T, b Backend) {
 	type group struct {
 		name  string
@@ -92,10 +91,12 @@ func Run(t *testing.T, b Backend) {
 		{"Attempts", attempts},
 		{"DeadLetters", deadLetters},
 		{"Window", windows},
-		{"Orphans", orphans},
 		{"Load", loads},
 		{"Isolation", isolations},
 		{"Identity", identities},
+	}
+	featureGroups := []group{
+		{"Orphans", orphans},
 		{"Schedules", schedules},
 		{"Cancels", cancels},
 		{"Checkpoints", checkpoints},
@@ -104,13 +105,20 @@ func Run(t *testing.T, b Backend) {
 		{"Callbacks", callbacks},
 		{"Metadata", metadata},
 		{"Combinations", combinations},
-		{"Replacements", needing(protocol.AllCapabilities, replacements())},
+		{"Replacements", replacements()},
 		{"Erasures", erasures},
 	}
 	if !b.Volatile { // these groups are about stored bytes
-		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots}, group{"FeatureSnapshots", featureSnapshots},
-			group{"MetadataSnapshots", metadataSnapshots})
+		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots})
+		featureGroups = append(featureGroups, group{"FeatureSnapshots", featureSnapshots}, group{"MetadataSnapshots", metadataSnapshots})
 	}
+	probe := newFixture(t, t, b)
+	if probe.hasFeatures() {
+		groups = append(groups, featureGroups...)
+	} else {
+		t.Logf("%T is no queue.FeatureQueue, so only plain jobs are tested", probe.q)
+	}
+	probe.fails("closing", probe.q.Close(), nil)
 	for _, group := range groups {
 		t.Run(group.name, func(t *testing.T) {
 			for _, s := range group.tests {

@@ -4,7 +4,7 @@
 //
 // Invariants:
 //   - The suite knows the contract alone; its model shares no code with any back-end.
-//   - A scenario for an optional feature runs only if Load announces its capability.
+//   - The scenarios of the job features run for a queue.FeatureQueue, and all of them must pass.
 //   - It waits for conditions, never for time: the clock that ages tombstones is its own.
 //   - A failure of the randomised part prints the seed and the shrunken sequence of steps (see pgregory.net/rapid).
 //

@@ -9,18 +9,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// eraser skips the scenario if the back-end is no queue.Eraser.
-func (f *fixture) eraser() queue.Eraser {
-	eraser, ok := f.q.(queue.Eraser)
-	if !ok {
-		f.t.Skip("this back-end does not erase jobs")
-	}
-	return eraser
-}
-
 func (f *fixture) erase(r queue.JobRef, want error) {
 	f.Helper()
-	f.fails("erasing "+r.MessageID, f.eraser().Erase(f.Context(), f.epoch, r, "by ann"), want)
+	f.fails("erasing "+r.MessageID, f.features().Erase(f.Context(), f.epoch, r, "by ann"), want)
 }
 
 // storeFailed stores jobs that each have one attempt.
@@ -39,7 +30,7 @@ func (f *fixture) attemptsKept(ids ...string) (counts []int) {
 	return counts
 }
 
-var erasures = needing(protocol.AllCapabilities, []scenario{
+var erasures = []scenario{
 	{"the history and the result go, and the id stays", func(f *fixture) {
 		refs := f.storeFailed("done", "cancelled", "other")
 		f.confirmWith(resultOf(refs[0], "secret"), resultOf(refs[2], "kept"))
@@ -55,14 +46,12 @@ var erasures = needing(protocol.AllCapabilities, []scenario{
 			f.resultsAre(1, int64(len("kept")))
 			f.equal("a repeat", f.resubmit("done"), queue.StoreResult{StoreSeq: 1, Verdict: protocol.AlreadyConfirmed})
 		})
-		if audit := f.snapshot().Audit; len(audit) > 0 { // a back-end need not keep them
-			last := audit[len(audit)-1]
-			f.equal("audit line", []any{last.Action, last.JobRef, last.Text}, []any{queue.AuditErase, refs[0], "by ann"})
-		}
+		audit := f.snapshot().Audit
+		last := audit[len(audit)-1]
+		f.equal("audit line", []any{last.Action, last.JobRef, last.Text}, []any{queue.AuditErase, refs[0], "by ann"})
 		f.forget(refs...)
 	}},
 	{"a drop erases, and a late attempt adds nothing", func(f *fixture) {
-		f.eraser()
 		refs := f.storeFailed("dropped", "other")
 		f.deadLetter("bad", refs...)
 		f.reopen()
@@ -85,7 +74,7 @@ var erasures = needing(protocol.AllCapabilities, []scenario{
 		for _, r := range append(refs, ref("unknown", 1), queue.JobRef{}) {
 			f.erase(r, queue.ErrNotFound)
 		}
-		f.fails("erasing under an old epoch", f.eraser().Erase(f.Context(), f.epoch+1, successor, ""), queue.ErrFenced)
+		f.fails("erasing under an old epoch", f.features().Erase(f.Context(), f.epoch+1, successor, ""), queue.ErrFenced)
 		f.equal("attempts", f.attemptsKept("stored", "dead", "replaced"), []int{1, 1, 1})
 		f.resultsAre(1, int64(len("new")))
 	}},
@@ -110,11 +99,11 @@ var erasures = needing(protocol.AllCapabilities, []scenario{
 		f.erase(second, nil)
 		f.resultsAre(0, 0)
 	}},
-})
+}
 
 func (w *walk) erase(rt *rapid.T) {
 	r := drawRef(rt, &w.model)
-	if w.model.erases && w.can(protocol.AllCapabilities) {
+	if w.hasFeatures() {
 		w.fixture.erase(r, w.model.erase(r))
 	}
 }

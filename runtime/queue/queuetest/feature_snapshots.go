@@ -36,7 +36,7 @@ var features = []struct {
 	{"a callback", func(f *fixture, id string) { f.apply(queue.Batch{Confirms: f.store(id), Callbacks: true}) }},
 }
 
-var featureSnapshots = needing(protocol.AllCapabilities, []scenario{
+var featureSnapshots = []scenario{
 	{"an export carries every feature", func(f *fixture) {
 		ids := f.useEveryFeature()
 		all := func(f *fixture) (all []any) {
@@ -82,7 +82,7 @@ var featureSnapshots = needing(protocol.AllCapabilities, []scenario{
 			g.equal(what, g.export(nil), contents{})
 		}
 	}},
-})
+}
 
 // useEveryFeature returns the ids that it used. It leaves two results, of which the older has lost
 // its id, and two callbacks, whose successor was delivered.

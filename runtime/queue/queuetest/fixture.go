@@ -262,7 +262,7 @@ func (f *fixture) snapshot(ids ...string) snapshot {
 		seqs[i] = int64(i)
 	}
 	s.Jobs = f.read(seqs...)
-	if a, ok := f.q.(queue.Auditor); ok {
+	if a, ok := f.q.(queue.FeatureQueue); ok {
 		lines, err := a.ListAudit(f.Context(), 0, 1000)
 		if err != nil {
 			f.Fatalf("listing audit lines: %v", err)

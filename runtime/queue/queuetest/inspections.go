@@ -17,7 +17,7 @@ func (f *fixture) attemptOf(r queue.JobRef, number int) queue.JobAttempt {
 	}}
 }
 
-var inspections = needing(protocol.CanInspect, []scenario{
+var inspections = []scenario{
 	{"repeating an id confers no ownership", func(f *fixture) {
 		a := f.storeWith("a", "ann", protocol.Schedule{})
 		f.store("anonymous")
@@ -66,7 +66,7 @@ var inspections = needing(protocol.CanInspect, []scenario{
 	{"jobs are described and listed in every state", func(f *fixture) {
 		ids := f.storeEveryState()
 		f.checkAcrossRestart(func() {
-			jobs, err := as[queue.Inspector](f).DescribeJobs(f.Context(), []int64{8, 7, 6, 5, 4, 3, 2, 1, 1, 0, 99})
+			jobs, err := f.features().DescribeJobs(f.Context(), []int64{8, 7, 6, 5, 4, 3, 2, 1, 1, 0, 99})
 			f.fails("describing", err, nil)
 			for i, id := range append(reversed(ids), ids[0], "none", "none") {
 				f.equal(id, jobs[i], f.inspect(id).JobInfo)
@@ -84,7 +84,7 @@ var inspections = needing(protocol.CanInspect, []scenario{
 			f.equal("after", f.scan(queue.JobScan{After: 5, Limit: 100}), []int64{6, 7})
 		})
 	}},
-})
+}
 
 func reversed(ids []string) []string {
 	ids = slices.Clone(ids)
@@ -92,8 +92,8 @@ func reversed(ids []string) []string {
 	return ids
 }
 
-// combinations need several capabilities at once.
-var combinations = needing(protocol.AllCapabilities, []scenario{
+// combinations use several features at once.
+var combinations = []scenario{
 	{"a settled job keeps its key and priority, and a cancelled one its submitter", func(f *fixture) {
 		options := f.everyOption()
 		done, cancelled := f.storeWith("done", "ann", options), f.storeWith("cancelled", "ann", options)
@@ -135,12 +135,12 @@ var combinations = needing(protocol.AllCapabilities, []scenario{
 		f.load()
 		_, err := former.Apply(f.Context(), stale, b)
 		f.fails("applying", err, queue.ErrFenced)
-		_, _, err = former.(queue.ResultKeeper).TrimResults(f.Context(), stale, queue.ResultBounds{}, 10)
+		_, _, err = former.(queue.FeatureQueue).TrimResults(f.Context(), stale, queue.ResultBounds{}, 10)
 		f.fails("trimming", err, queue.ErrFenced)
-		f.fails("removing callbacks", former.(queue.CallbackKeeper).RemoveCallbacks(f.Context(), stale, []int64{1}), queue.ErrFenced)
+		f.fails("removing callbacks", former.(queue.FeatureQueue).RemoveCallbacks(f.Context(), stale, []int64{1}), queue.ErrFenced)
 		b.Cancels = append(b.Cancels, queue.Cancel{JobRef: ref("never issued", 99)})
 		_, err = f.q.Apply(f.Context(), f.epoch, b)
 		f.fails("applying", err, queue.ErrConflict)
 		f.checkAcrossRestart(func() { f.equal("contents", all(), want) })
 	}},
-})
+}

@@ -13,30 +13,17 @@ func entry(key, value string) queue.Metadata { return queue.Metadata{Key: key, V
 
 func (f *fixture) writeMetadata(changes ...queue.Metadata) {
 	f.Helper()
-	f.equal("writing metadata", as[queue.MetadataKeeper](f).WriteMetadata(f.Context(), f.epoch, changes, nil), nil)
+	f.equal("writing metadata", f.features().WriteMetadata(f.Context(), f.epoch, changes, nil), nil)
 }
 
 func (f *fixture) listMetadata(after, before string, limit int) []queue.Metadata {
 	f.Helper()
-	found, err := as[queue.MetadataKeeper](f).ListMetadata(f.Context(), after, before, limit)
+	found, err := f.features().ListMetadata(f.Context(), after, before, limit)
 	f.equal("listing metadata", err, nil)
 	return append([]queue.Metadata{}, found...)
 }
 
-// keepingMetadata returns the scenarios so that they skip a back-end that keeps none.
-func keepingMetadata(scenarios []scenario) (guarded []scenario) {
-	for _, s := range needing(protocol.CanCallBack, scenarios) {
-		guarded = append(guarded, scenario{s.name, func(f *fixture) {
-			if _, ok := f.q.(queue.MetadataKeeper); !ok {
-				f.t.Skip("this back-end keeps no metadata")
-			}
-			s.run(f)
-		}})
-	}
-	return guarded
-}
-
-var metadata = keepingMetadata([]scenario{
+var metadata = []scenario{
 	{"values are set, replaced and removed, and share no memory with the caller", func(f *fixture) {
 		largest := entry(strings.Repeat("k", queue.MaxMetadataKeyBytes), strings.Repeat("\xff", queue.MaxMetadataValueBytes))
 		f.writeMetadata(entry("a", "old"), entry("ab", "stays"), entry("gone", "x"), largest)
@@ -45,7 +32,7 @@ var metadata = keepingMetadata([]scenario{
 		f.writeMetadata(replaced, entry("gone", ""), entry("never", ""))
 		clear(replaced.Value)
 		f.checkAcrossRestart(func() {
-			values, err := as[queue.MetadataKeeper](f).ReadMetadata(f.Context(), []string{"gone", "ab", "a", "never", "a", largest.Key})
+			values, err := f.features().ReadMetadata(f.Context(), []string{"gone", "ab", "a", "never", "a", largest.Key})
 			f.equal("error", err, nil)
 			f.equal("values", values[:5], [][]byte{nil, []byte("stays"), []byte("new"), nil, []byte("new")})
 			f.equal("largest", bytes.Equal(values[5], largest.Value), true)
@@ -66,7 +53,7 @@ var metadata = keepingMetadata([]scenario{
 	}},
 	{"a refused write changes nothing", func(f *fixture) {
 		write := func(epoch queue.Epoch, changes ...queue.Metadata) error {
-			return as[queue.MetadataKeeper](f).WriteMetadata(f.Context(), epoch, changes, nil)
+			return f.features().WriteMetadata(f.Context(), epoch, changes, nil)
 		}
 		earlier := f.epoch
 		f.reopen()
@@ -81,7 +68,7 @@ var metadata = keepingMetadata([]scenario{
 		callback := queue.Callback{
 			JobRef: queue.JobRef{MessageID: "ann|may", StoreSeq: 1}, Status: queue.StatusBatchCompleted, Reason: "{}", At: f.clock.Now(),
 		}
-		err := as[queue.MetadataKeeper](f).WriteMetadata(f.Context(), f.epoch, []queue.Metadata{entry("a", "1")}, []queue.Callback{callback})
+		err := f.features().WriteMetadata(f.Context(), f.epoch, []queue.Metadata{entry("a", "1")}, []queue.Callback{callback})
 		f.equal("error", err, nil)
 		callback.Number = 2
 		f.checkAcrossRestart(func() {
@@ -89,9 +76,9 @@ var metadata = keepingMetadata([]scenario{
 			f.equal("metadata", f.listMetadata("", "z", 10), []queue.Metadata{entry("a", "1")})
 		})
 	}},
-})
+}
 
-var metadataSnapshots = keepingMetadata([]scenario{
+var metadataSnapshots = []scenario{
 	{"an import has all of the exported metadata or none", func(f *fixture) {
 		f.store("job")
 		all := []queue.Metadata{entry("B", "1"), entry("a", strings.Repeat("\xff", 5000)), entry("a\x00", "3"), entry("ä", "4")}
@@ -120,4 +107,4 @@ var metadataSnapshots = keepingMetadata([]scenario{
 			g.equal("export", g.export(nil), exported)
 		})
 	}},
-})
+}

@@ -18,8 +18,6 @@ type model struct {
 	workers []protocol.Incarnation
 
 	results      []queue.StoredResult // oldest first
-	endsResults  bool                 // see queue.State.CanReplace
-	erases       bool                 // see queue.Eraser
 	callbacks    []queue.Callback
 	lastCallback int64
 	named        []string // the ids that the current batch has named, in order

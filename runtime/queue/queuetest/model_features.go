@@ -47,7 +47,7 @@ func (m *model) keepResult(b queue.Batch, r queue.JobRef, submitter string, now 
 
 // endResult removes the result of an earlier job of the id.
 func (m *model) endResult(id string) {
-	m.results = slices.DeleteFunc(slices.Clone(m.results), func(s queue.StoredResult) bool { return m.endsResults && s.MessageID == id })
+	m.results = slices.DeleteFunc(slices.Clone(m.results), func(s queue.StoredResult) bool { return s.MessageID == id })
 }
 
 func (m *model) cancel(b queue.Batch, now time.Time) (err error) {

@@ -2,6 +2,7 @@ package queuetest
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"time"
 
@@ -30,7 +31,28 @@ func (f *fixture) resultsAre(count, bodies int64) {
 	f.equal("removed and left", []any{removed, left}, []any{0, queue.ResultTotals{Results: count, Bytes: count*queue.ResultOverhead + bodies}})
 }
 
-var results = needing(protocol.CanKeepResults, []scenario{
+var results = []scenario{
+	{"many results are read within a bound", func(f *fixture) {
+		refs := f.store("a", "b", "empty", "waiting")
+		f.confirmWith(resultOf(refs[0], "12"), resultOf(refs[1], "345"), resultOf(refs[2], ""))
+		ids := []string{"waiting", "b", "empty", "a", "b", "unknown"}
+		for maxBytes, want := range map[int64][]string{
+			queue.WithoutBodies: {"=", "b=", "empty=", "a=", "b=", "="},
+			1:                   {"=", "b=345"},
+			3:                   {"=", "b=345"},
+			4:                   {"=", "b=345", "empty=", "a=12"},
+			8:                   {"=", "b=345", "empty=", "a=12", "b=345"},
+			9:                   {"=", "b=345", "empty=", "a=12", "b=345", "="},
+		} {
+			found, err := f.features().ReadResults(f.Context(), ids, maxBytes)
+			f.fails("reading", err, nil)
+			var got []string
+			for _, r := range found {
+				got = append(got, fmt.Sprintf("%s=%s%s", r.MessageID, r.Body, r.Omitted))
+			}
+			f.equal(fmt.Sprintf("results within %d bytes", maxBytes), got, want)
+		}
+	}},
 	{"a result is stored only by the batch that confirms its job", func(f *fixture) {
 		a, refs := f.storeWith("a", "ann", protocol.Schedule{}), f.store("running", "earlier", "dead")
 		f.confirm(refs[1])
@@ -102,9 +124,9 @@ var results = needing(protocol.CanKeepResults, []scenario{
 		f.resultsAre(1, 8)
 		f.equal("newest", f.result("r-3").JobRef, refs[2])
 	}},
-})
+}
 
-var callbacks = needing(protocol.CanCallBack|protocol.CanCancel|protocol.CanSchedule, []scenario{
+var callbacks = []scenario{
 	{"each outcome has one callback, which outlives its job", func(f *fixture) {
 		keyed, refs := f.storeWith("keyed", "ann", protocol.Schedule{Key: "k"}), f.store("dead", "cancelled", "requested", "silent")
 		f.confirm(refs[3])
@@ -130,7 +152,7 @@ var callbacks = needing(protocol.CanCallBack|protocol.CanCancel|protocol.CanSche
 		all := f.callbacks()
 		f.checkAcrossRestart(func() {
 			f.removeCallbacks(5, 2, 2, 0, -1, 99)
-			page, pending, err := as[queue.CallbackKeeper](f).ListCallbacks(f.Context(), 1, 1)
+			page, pending, err := f.features().ListCallbacks(f.Context(), 1, 1)
 			f.equal("page", []any{page, pending, err}, []any{all[2:3], int64(3), nil})
 		})
 		f.removeCallbacks()
@@ -140,4 +162,4 @@ var callbacks = needing(protocol.CanCallBack|protocol.CanCancel|protocol.CanSche
 		f.apply(queue.Batch{Confirms: f.store("next"), Callbacks: true})
 		f.equal("number", f.callbacks()[0].Number, int64(6))
 	}},
-})
+}

@@ -155,7 +155,7 @@ func (f *fixture) writeAllWith(ctx context.Context, epoch queue.Epoch, stored, d
 		"drop":        f.q.Drop(ctx, epoch, dead, "test"),
 		"compact":     compact,
 	}
-	if keeper, ok := f.q.(queue.OrphanKeeper); ok {
+	if keeper, ok := f.q.(queue.FeatureQueue); ok {
 		errs["accept orphan"] = keeper.AcceptOrphan(ctx, epoch, stored, "test")
 	}
 	return errs
@@ -168,11 +168,9 @@ func (f *fixture) callAll(ctx context.Context, epoch queue.Epoch, stored, dead q
 	_, errs["read jobs"] = f.q.ReadJobs(ctx, []int64{1})
 	_, _, errs["lookup"] = f.q.Lookup(ctx, "a")
 	_, errs["list dead letters"] = f.q.ListDeadLetters(ctx, 0, 10)
-	if keeper, ok := f.q.(queue.OrphanKeeper); ok {
+	if keeper, ok := f.q.(queue.FeatureQueue); ok {
 		_, errs["list orphans"] = keeper.ListOrphans(ctx, f.clock.Now(), 0, 10)
-	}
-	if auditor, ok := f.q.(queue.Auditor); ok {
-		_, errs["list audit lines"] = auditor.ListAudit(ctx, 0, 10)
+		_, errs["list audit lines"] = keeper.ListAudit(ctx, 0, 10)
 	}
 	return errs
 }

@@ -17,8 +17,7 @@ import (
 func testModel(t *testing.T, b Backend) {
 	rapid.Check(t, func(rt *rapid.T) {
 		f := newFixture(t, rt, b)
-		w := &walk{fixture: f, rt: rt, model: model{jobs: map[string]modelJob{}, endsResults: f.state.CanReplace}}
-		_, w.model.erases = f.q.(queue.Eraser)
+		w := &walk{fixture: f, rt: rt, model: model{jobs: map[string]modelJob{}}}
 		rt.Repeat(map[string]func(*rapid.T){
 			"apply":       w.apply,
 			"apply again": w.apply,

@@ -21,83 +21,80 @@ func pick[T any](rt *rapid.T, what string, values ...T) T {
 	return rapid.SampledFrom(values).Draw(rt, what)
 }
 
-// addFeatures adds the parts that the back-end announces to a batch.
+// addFeatures adds the job features to a batch, if the back-end has them.
 func (w *walk) addFeatures(rt *rapid.T, b *queue.Batch) {
-	refs := func(capability protocol.Capabilities, what string) []queue.JobRef {
-		if !w.can(capability) || rapid.Bool().Draw(rt, "no "+what) {
+	if !w.hasFeatures() {
+		return
+	}
+	refs := func(what string) []queue.JobRef {
+		if rapid.Bool().Draw(rt, "no "+what) {
 			return nil
 		}
 		return drawRefs(rt, &w.model, what)
 	}
 	moment := func() time.Time { return pick(rt, "time", time.Time{}, w.in(0), w.in(time.Hour)) }
 	for i := range b.Stores {
-		if w.can(protocol.CanInspect) {
-			b.Stores[i].Submitter = pick(rt, "submitter", "", "ann", "bob")
-		}
-		if w.can(protocol.CanSchedule) && rapid.Bool().Draw(rt, "scheduled") {
+		b.Stores[i].Submitter = pick(rt, "submitter", "", "ann", "bob")
+		if rapid.Bool().Draw(rt, "scheduled") {
 			b.Stores[i].Schedule = &protocol.Schedule{
 				NotBefore: moment(), Expires: moment(), Key: pick(rt, "key", walkKeys...), Priority: pick[protocol.Priority](rt, "priority", 0, 1, 2),
 			}
 		}
 	}
-	for _, r := range refs(protocol.CanInspect, "history") {
+	for _, r := range refs("history") {
 		b.History = append(b.History, w.attemptOf(r, rapid.IntRange(1, 12).Draw(rt, "number")))
 	}
-	for _, r := range refs(protocol.CanSchedule, "reschedules") {
+	for _, r := range refs("reschedules") {
 		b.Reschedules = append(b.Reschedules, queue.Reschedule{JobRef: r, NotBefore: moment()})
 	}
-	for _, r := range refs(protocol.CanCheckpoint, "checkpoints") {
+	for _, r := range refs("checkpoints") {
 		b.Checkpoints = append(b.Checkpoints, checkpointOf(r, pick(rt, "checkpoint", "", "one", "second")))
 	}
-	for _, r := range refs(protocol.CanCancel, "cancels") {
+	for _, r := range refs("cancels") {
 		b.Cancels = append(b.Cancels, queue.Cancel{JobRef: r, Final: rapid.Bool().Draw(rt, "final")})
 	}
-	if w.can(protocol.CanKeepResults) && rapid.Bool().Draw(rt, "results") {
+	if rapid.Bool().Draw(rt, "results") {
 		body := pick(rt, "body", "", "answer")
 		for _, r := range b.Confirms {
 			b.Results = append(b.Results, resultOf(r, body))
 		}
 	}
-	b.Callbacks = w.can(protocol.CanCallBack) && rapid.Bool().Draw(rt, "callbacks")
+	b.Callbacks = rapid.Bool().Draw(rt, "callbacks")
 }
 
 // tidy trims results and removes callbacks.
 func (w *walk) tidy(rt *rapid.T) {
-	if w.can(protocol.CanKeepResults) {
-		bounds := queue.ResultBounds{MaxAge: pick(rt, "age", time.Second, window), MaxBytes: pick[int64](rt, "bytes", 0, 1030, 1<<20)}
-		limit := rapid.IntRange(0, 3).Draw(rt, "limit")
-		removed, left := w.trim(bounds, limit)
-		wantRemoved, wantLeft := w.model.trim(bounds, limit, w.clock.Now())
-		if left.TrimmedTo.IsZero() { // it is optional
-			wantLeft.TrimmedTo = time.Time{}
-		}
-		w.alike(rt, "trimming", []any{removed, left}, []any{wantRemoved, wantLeft})
+	if !w.hasFeatures() {
+		return
 	}
-	if w.can(protocol.CanCallBack) {
-		numbers := rapid.SliceOfN(rapid.Int64Range(0, w.model.lastCallback+1), 0, 3).Draw(rt, "delivered")
-		w.removeCallbacks(numbers...)
-		w.model.callbacks = slices.DeleteFunc(w.model.callbacks, func(c queue.Callback) bool { return slices.Contains(numbers, c.Number) })
+	bounds := queue.ResultBounds{MaxAge: pick(rt, "age", time.Second, window), MaxBytes: pick[int64](rt, "bytes", 0, 1030, 1<<20)}
+	limit := rapid.IntRange(0, 3).Draw(rt, "limit")
+	removed, left := w.trim(bounds, limit)
+	wantRemoved, wantLeft := w.model.trim(bounds, limit, w.clock.Now())
+	if left.TrimmedTo.IsZero() { // it is optional
+		wantLeft.TrimmedTo = time.Time{}
 	}
+	w.alike(rt, "trimming", []any{removed, left}, []any{wantRemoved, wantLeft})
+	numbers := rapid.SliceOfN(rapid.Int64Range(0, w.model.lastCallback+1), 0, 3).Draw(rt, "delivered")
+	w.removeCallbacks(numbers...)
+	w.model.callbacks = slices.DeleteFunc(w.model.callbacks, func(c queue.Callback) bool { return slices.Contains(numbers, c.Number) })
 }
 
-// inspectAll compares what the optional interfaces show. It is a step of its own, because it takes
+// inspectAll compares what the job features show. It is a step of its own, because it takes
 // many round trips.
 func (w *walk) inspectAll(rt *rapid.T) {
-	if w.can(protocol.CanInspect) {
-		w.checkDetails(rt)
+	if !w.hasFeatures() {
+		return
 	}
-	if w.can(protocol.CanKeepResults) {
-		want := map[string]queue.StoredResult{}
-		for _, r := range w.model.results {
-			want[r.MessageID] = r
-		}
-		for _, id := range walkIDs {
-			w.alike(rt, "result of "+id, w.result(id), want[id])
-		}
+	w.checkDetails(rt)
+	want := map[string]queue.StoredResult{}
+	for _, r := range w.model.results {
+		want[r.MessageID] = r
 	}
-	if w.can(protocol.CanCallBack) {
-		w.alike(rt, "callbacks", w.callbacks(), append([]queue.Callback(nil), w.model.callbacks...))
+	for _, id := range walkIDs {
+		w.alike(rt, "result of "+id, w.result(id), want[id])
 	}
+	w.alike(rt, "callbacks", w.callbacks(), append([]queue.Callback(nil), w.model.callbacks...))
 }
 
 func (w *walk) checkDetails(rt *rapid.T) {
@@ -110,9 +107,6 @@ func (w *walk) checkDetails(rt *rapid.T) {
 		}
 		if j.status == queue.StatusDropped {
 			j.history = nil
-			if !w.model.erases { // it may keep the history, or wrap a back-end that erases it
-				got.History = nil
-			}
 		}
 		w.alike(rt, "details of "+id,
 			[]any{got.Status, got.Accepted, got.Schedule, got.CancelRequested, got.Submitter, got.History, got.CheckpointBytes},

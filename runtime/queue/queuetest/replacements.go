@@ -28,12 +28,7 @@ var endings = map[string]func(*fixture, queue.JobRef){
 
 func replacements() (scenarios []scenario) {
 	add := func(name string, run func(*fixture)) {
-		scenarios = append(scenarios, scenario{name, func(f *fixture) {
-			if !f.state.CanReplace {
-				f.t.Skip("this back-end does not replace jobs")
-			}
-			run(f)
-		}})
+		scenarios = append(scenarios, scenario{name, run})
 	}
 	for _, status := range []string{queue.StatusStored, queue.StatusDeadLettered, queue.StatusCancelled, queue.StatusDropped} {
 		add("a "+status+" job leaves nothing behind", func(f *fixture) { f.replaceWhole(status, func() {}) })

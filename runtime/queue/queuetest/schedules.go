@@ -15,7 +15,7 @@ func (f *fixture) everyOption() protocol.Schedule {
 	}
 }
 
-var schedules = needing(protocol.CanSchedule, []scenario{
+var schedules = []scenario{
 	{"a schedule survives a restart to the nanosecond, and a repeat does not change it", func(f *fixture) {
 		want := f.everyOption()
 		f.storeWith("a", "", want)
@@ -73,13 +73,13 @@ var schedules = needing(protocol.CanSchedule, []scenario{
 		f.equal("loaded", f.reopen()[0].Schedule, want)
 		f.equal("dead keys", len(f.state.DeadKeys), 0)
 	}},
-})
+}
 
 func cancelOf(r queue.JobRef, final bool) queue.Batch {
 	return queue.Batch{Cancels: []queue.Cancel{{JobRef: r, Final: final, Audit: "by ann"}}}
 }
 
-var cancels = needing(protocol.CanCancel, []scenario{
+var cancels = []scenario{
 	{"a request survives a restart and is audited once", func(f *fixture) {
 		a := f.store("a", "b")[0]
 		f.applyAcrossRestart(cancelOf(a, false))
@@ -123,13 +123,13 @@ var cancels = needing(protocol.CanCancel, []scenario{
 		f.apply(cancelOf(a, true))
 		f.equal("requested", f.redrive(a).CancelRequested || f.reopen()[0].CancelRequested, false)
 	}},
-})
+}
 
 func checkpointOf(r queue.JobRef, data string) queue.Checkpoint {
 	return queue.Checkpoint{JobRef: r, Data: []byte(data)}
 }
 
-var checkpoints = needing(protocol.CanCheckpoint, []scenario{
+var checkpoints = []scenario{
 	{"a job is read with its latest checkpoint", func(f *fixture) {
 		a := f.store("a", "b")[0]
 		for _, data := range []string{strings.Repeat("x", protocol.MaxCheckpointBytes), "second", ""} {
@@ -163,4 +163,4 @@ var checkpoints = needing(protocol.CanCheckpoint, []scenario{
 		f.fails("storing", err, protocol.ErrInvalid)
 		f.equal("checkpoint", string(f.read(1)[0].Checkpoint), "mine")
 	}},
-})
+}

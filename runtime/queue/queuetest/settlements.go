@@ -335,9 +335,7 @@ var deadLetters = []scenario{
 		f.equal("bytes that JSON can carry", reason, string([]rune(reason)))
 	}},
 	{"deeds of people leave audit lines that outlive the row", func(f *fixture) {
-		if _, ok := f.q.(queue.Auditor); !ok {
-			return // an optional interface
-		}
+		f.features()
 		refs := f.store("a", "b")
 		f.deadLetter("poison", refs...)
 		if _, err := f.q.Redrive(f.Context(), f.epoch, refs[0], "ann: fixed"); err != nil {
@@ -351,7 +349,7 @@ var deadLetters = []scenario{
 		f.clock.Advance(window)
 		f.compact(10)
 		f.reopen()
-		auditor := f.q.(queue.Auditor)
+		auditor := f.features()
 		want := []queue.AuditLine{
 			{Number: 1, At: NewClock().Now(), Action: queue.AuditRedrive, JobRef: refs[0], Text: "ann: fixed"},
 			{Number: 2, At: NewClock().Now().Add(1e9), Action: queue.AuditDrop, JobRef: refs[1], Text: "bob: unwanted"},

@@ -73,10 +73,7 @@ var windows = []scenario{
 		f.equal("left", f.knownIDs([]string{"a", "b"}), []string{"b"})
 	}},
 	{"the window can change while the queue runs", func(f *fixture) {
-		d, ok := f.q.(queue.Deduplicating)
-		if !ok {
-			return // an optional interface
-		}
+		d := f.features()
 		refs := f.store("a", "b")
 		f.accept(refs...)
 		f.confirm(refs[0])
@@ -110,26 +107,19 @@ func (f *fixture) knownIDs(ids []string) []string {
 
 var orphans = []scenario{
 	{"never accepted jobs are reported and never purged silently (B-060, G-X16)", func(f *fixture) {
-		keeper, ok := f.q.(queue.OrphanKeeper)
-		if !ok {
-			return // an optional interface
-		}
+		keeper := f.features()
 		start := f.clock.Now()
 		refs := f.store("stored", "accepted", "confirmed", "dead")
 		f.accept(refs[1])
 		f.confirm(refs[2])
 		f.deadLetter("poison", refs[3])
 		f.clock.Advance(time.Hour)
-		young := f.store("young")[0]
+		f.store("young")
 		f.clock.Advance(1000 * window)
 		f.equal("compacted", f.compact(100), 0)
 
-		want := []queue.Orphan{
-			{JobRef: refs[0], Status: queue.StatusStored, StoredAt: start},
-			{JobRef: refs[2], Status: queue.StatusConfirmed, StoredAt: start},
-			{JobRef: refs[3], Status: queue.StatusDeadLettered, StoredAt: start},
-		}
-		list := func(before time.Time, after int64, limit int) []queue.Orphan {
+		want := []queue.JobInfo{f.inspect("stored").JobInfo, f.inspect("confirmed").JobInfo, f.inspect("dead").JobInfo}
+		list := func(before time.Time, after int64, limit int) []queue.JobInfo {
 			f.Helper()
 			got, err := keeper.ListOrphans(f.Context(), before, after, limit)
 			if err != nil {
@@ -148,18 +138,16 @@ var orphans = []scenario{
 				f.Fatal(err)
 			}
 		}
-		f.equal("left", list(f.clock.Now(), 0, 10), []queue.Orphan{want[2], {JobRef: young, Status: queue.StatusStored, StoredAt: start.Add(time.Hour)}})
+		f.equal("left", list(f.clock.Now(), 0, 10), []queue.JobInfo{want[2], f.inspect("young").JobInfo})
 		for _, r := range []queue.JobRef{refs[0], refs[1], ref("never", 99), ref("young", 1)} {
 			f.fails("accepting "+r.MessageID, keeper.AcceptOrphan(f.Context(), f.epoch, r, "test"), queue.ErrNotFound)
 		}
 		f.clock.Advance(window)
 		f.equal("compacted", f.compact(100), 1)
 		f.equal("rows", sequences(f.reopen()), []int64{1, 2, 5})
-		if auditor, ok := f.q.(queue.Auditor); ok {
-			lines, err := auditor.ListAudit(f.Context(), 0, 10)
-			if err != nil || len(lines) != 2 || lines[0].Action != queue.AuditAcceptOrphan || lines[0].Text != "ann: the producer is gone" {
-				f.Errorf("audit lines %+v, error %v", lines, err)
-			}
+		lines, err := f.features().ListAudit(f.Context(), 0, 10)
+		if err != nil || len(lines) != 2 || lines[0].Action != queue.AuditAcceptOrphan || lines[0].Text != "ann: the producer is gone" {
+			f.Errorf("audit lines %+v, error %v", lines, err)
 		}
 	}},
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 const (
@@ -40,7 +39,7 @@ func readResults(ctx context.Context, flow Flow, attempts []attempt, send func(a
 			send(a, nil, nil)
 		}
 	}
-	readPages(ctx, flow, confirmed, store.WithoutBodies, func(a attempt, head *result, err error) {
+	readPages(ctx, flow, confirmed, queue.WithoutBodies, func(a attempt, head *result, err error) {
 		if head != nil && head.Omitted == "" {
 			inline = append(inline, a)
 		} else {

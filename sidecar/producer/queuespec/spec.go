@@ -15,7 +15,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
-	"github.com/workpulling/workpulling/runtime/store"
 )
 
 // Values of Spec.Type, as in a flow's spec.queue.type.
@@ -52,7 +51,7 @@ type Spec struct {
 func (s Spec) ID() string { return cmp.Or(s.QueueID, s.FlowUID) }
 
 // Open opens the queue, and creates it if needed.
-func (s Spec) Open(ctx context.Context) (queue.WorkQueue, error) {
+func (s Spec) Open(ctx context.Context) (queue.FeatureQueue, error) {
 	switch s.Type {
 	case Local:
 		return opened(local.Open(ctx, s.localOptions()))
@@ -65,7 +64,7 @@ func (s Spec) Open(ctx context.Context) (queue.WorkQueue, error) {
 }
 
 // opened keeps a back-end's nil pointer out of the interface.
-func opened(q queue.WorkQueue, err error) (queue.WorkQueue, error) {
+func opened(q queue.FeatureQueue, err error) (queue.FeatureQueue, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +90,7 @@ func (s Spec) Import(ctx context.Context, snapshot queue.Snapshot) error {
 		return err
 	}
 	err = fmt.Errorf("%w: importing into a %s queue", errors.ErrUnsupported, s.Type)
-	if importer, missing := store.From(q).Importer(); missing == nil {
+	if importer, ok := q.(queue.Importer); ok {
 		err = importer.Import(ctx, snapshot, nil)
 	}
 	return errors.Join(err, q.Close())

@@ -87,7 +87,7 @@ func (e Entry) Row() queue.Row {
 	}
 }
 
-// Info is the entry as a queue.Inspector reports it.
+// Info is the entry as a queue.FeatureQueue reports it.
 func (e Entry) Info() queue.JobInfo {
 	return queue.JobInfo{Row: e.Row(), Status: e.Status.String(), Reason: e.Reason, Since: e.Since}
 }
@@ -125,11 +125,6 @@ func (e Entry) State() queue.JobState {
 		state.LastReason = e.Reason
 	}
 	return state
-}
-
-// Orphan is the entry as ListOrphans reports it.
-func (e Entry) Orphan() queue.Orphan {
-	return queue.Orphan{JobRef: e.JobRef, Status: e.Status.String(), StoredAt: e.StoredAt}
 }
 
 // verdict answers a repeated submission of the entry's id.

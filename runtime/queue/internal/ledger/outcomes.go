@@ -50,3 +50,25 @@ func callbacksOf(changes []Change, now time.Time) (callbacks []queue.Callback) {
 	}
 	return callbacks
 }
+
+// ReadEachResult implements queue.FeatureQueue.ReadResults with a function that reads one result.
+func ReadEachResult(ids []string, maxBytes int64, read func(id string) (queue.StoredResult, bool, error)) (results []queue.StoredResult, _ error) {
+	var bytes int64
+	for _, id := range ids {
+		result, ok, err := read(id)
+		switch {
+		case err != nil:
+			return nil, err
+		case !ok:
+			result = queue.StoredResult{}
+		case maxBytes == queue.WithoutBodies:
+			result.Body = nil
+		}
+		results = append(results, result)
+		bytes += int64(len(result.Body))
+		if maxBytes != queue.WithoutBodies && bytes >= maxBytes {
+			break
+		}
+	}
+	return results, nil
+}

@@ -108,7 +108,7 @@ func (r *Runner) check(ctx context.Context) time.Duration {
 		}
 	}
 	r.publish(rules)
-	if loadDone := loadErr == nil || errors.Is(loadErr, errors.ErrUnsupported); loadDone && len(r.entries) == 0 {
+	if loadErr == nil && len(r.entries) == 0 {
 		return time.Hour
 	}
 	return checkEvery

@@ -83,7 +83,6 @@ func TestPromises(t *testing.T) {
 		"suspend":         suspension(delivery.SetIntake{}, ""),
 		"suspendDispatch": suspension(delivery.SetIntake{Open: true}, "stored"),
 		"a full queue":    refusedMetadata(queue.ErrFull),
-		"no metadata":     refusedMetadata(errors.ErrUnsupported),
 		"an outage": func(f *flow) {
 			f.stop()
 			f.until(90)

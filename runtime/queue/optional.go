@@ -1,0 +1,42 @@
+package queue
+
+import "context"
+
+// These interfaces describe the store rather than its jobs, and are optional for any queue.
+
+// Immediate is implemented by back-ends that may write within microseconds. A host then calls Apply
+// from its event loop instead of another goroutine.
+type Immediate interface {
+	// Immediate reports whether Apply waits only for other writers in this process, never for I/O.
+	Immediate() bool
+}
+
+// Roomy is implemented by back-ends that can tell, without storing one, whether a new job would find room.
+type Roomy interface {
+	// HasRoom returns ErrFull while Apply would refuse even a small new job with it. A wrapper
+	// returns errors.ErrUnsupported if its back-end cannot tell.
+	HasRoom(ctx context.Context, epoch Epoch) error
+}
+
+// Owner identifies the writer that called Load last.
+type Owner struct {
+	// Epoch is the newest that was issued; 0 before the first Load.
+	Epoch Epoch
+	// Address is the owner argument of that Load.
+	Address string
+}
+
+// Shared is implemented by back-ends that several processes can open at once: a standby asks who the writer is, to forward to it.
+type Shared interface {
+	// Owner reads the newest epoch and who holds it. It is a hint: the next Load may already be under way.
+	Owner(ctx context.Context) (Owner, error)
+}
+
+// Successor is implemented by back-ends that an active writer can reopen, for example with another
+// address or other credentials for the same store.
+type Successor interface {
+	// Continue takes over from former, a back-end of the same type that is about to be closed. Writes
+	// keep former's epoch and are valid only for the data that it loaded, even if other data has the
+	// same epoch.
+	Continue(former WorkQueue)
+}
