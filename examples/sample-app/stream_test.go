@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/handler"
 )
 
@@ -65,7 +65,7 @@ func TestAppOverStreams(t *testing.T) {
 			})
 			defer working.Wait()
 			defer leave()
-			transporttest.Eventually(t, "the app opens a stream", streams.Ready)
+			testkit.Eventually(t, "the app opens a stream", streams.Ready)
 			if got := streams.For("flow").Handle(t.Context(), job(name, c.document)); got.Outcome != c.want {
 				t.Errorf("answered %s, want %s", got.Outcome, c.want)
 			}
@@ -90,10 +90,10 @@ func TestAppOpensItsStreamAgainAndLeavesInOrder(t *testing.T) {
 	stop()
 
 	streams, _ := sidecar(t, socket)
-	transporttest.Eventually(t, "the app opens a stream again", streams.Ready)
+	testkit.Eventually(t, "the app opens a stream again", streams.Ready)
 	answered := make(chan endpoint.Result, 1)
 	go func() { answered <- streams.For("flow").Handle(context.WithoutCancel(ctx), job("last", "x")) }()
-	transporttest.Eventually(t, "the job has started", func() bool { return l.summary("/s").Started == 1 })
+	testkit.Eventually(t, "the job has started", func() bool { return l.summary("/s").Started == 1 })
 	leave()
 	if got := <-answered; got.Outcome != protocol.Confirmed {
 		t.Errorf("a job that ran when the app left was answered %s", got.Outcome)

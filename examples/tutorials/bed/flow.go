@@ -19,6 +19,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -60,7 +61,7 @@ func Start(t *testing.T) *Flow {
 	producer := endpoint.NewProducer(endpoint.ProducerOptions{
 		Config: config, Queue: q, Owner: "tutorial", Log: logr.Discard(), Authenticator: tokens,
 		Intake: delivery.SetIntake{Open: true, Dispatch: true}, StopGrace: 10 * time.Millisecond,
-		CreditWait: transporttest.Patience, // the first job may arrive while the queue loads
+		CreditWait: testkit.Timeout, // the first job may arrive while the queue loads
 	})
 	f := &Flow{producer: producer, t: t, authority: transporttest.NewAuthority(t)}
 	certificate, err := transport.NewCertificate(f.authority.Issue(t, serverName))
@@ -154,7 +155,7 @@ func (f *Flow) Work(name string, port int) {
 		})
 	})
 	f.running.Go(func() { _ = worker.Run(f.ctx) })
-	transporttest.Eventually(f.t, name+" is bound", func() bool {
+	testkit.Eventually(f.t, name+" is bound", func() bool {
 		stats, err := f.producer.Stats(f.ctx)
 		return err == nil && slices.ContainsFunc(stats.Bindings, func(b delivery.BindingStats) bool { return b.Worker.PodUID == name })
 	})
@@ -192,7 +193,7 @@ func (f *Flow) State(id string) string {
 func (f *Flow) Await(state string, ids []string) {
 	f.t.Helper()
 	rest := ids
-	transporttest.Eventually(f.t, fmt.Sprintf("%d jobs are %s", len(ids), state), func() bool {
+	testkit.Eventually(f.t, fmt.Sprintf("%d jobs are %s", len(ids), state), func() bool {
 		for len(rest) > 0 && f.State(rest[0]) == state {
 			rest = rest[1:]
 		}

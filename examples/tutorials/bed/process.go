@@ -68,7 +68,7 @@ type App struct {
 // Serve starts an app and waits until it listens.
 func Serve(t *testing.T, arguments ...string) *App {
 	t.Helper()
-	address := transporttest.FreeAddress(t)
+	address := testkit.FreeAddress(t)
 	a := &App{t: t, Lossy: transporttest.NewProxy(t, address), address: address, arguments: append([]string{"-listen", address}, arguments...)}
 	a.Restart()
 	return a
@@ -101,7 +101,7 @@ func (a *App) Kill() { a.process.Kill() }
 func (a *App) Restart() {
 	a.t.Helper()
 	a.process = Run(a.t, a.arguments...)
-	transporttest.Eventually(a.t, "the app listens", func() bool {
+	testkit.Eventually(a.t, "the app listens", func() bool {
 		conn, err := net.Dial("tcp", a.address)
 		if err != nil {
 			return false

@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/workpulling/workpulling/examples/tutorials/bed"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 func TestMain(m *testing.M) { bed.Main(m, main) }
@@ -74,7 +74,7 @@ func TestEachEffectHappensOnce(t *testing.T) {
 	flow.Work("unlucky", unlucky.LossyPort())
 	flow.Work("mortal", mortal.Port())
 	for _, mark := range []int{20, 50} {
-		transporttest.Eventually(t, "some jobs are done", func() bool { return len(l.done()) >= mark })
+		testkit.Eventually(t, "some jobs are done", func() bool { return len(l.done()) >= mark })
 		mortal.Kill()
 		mortal.Restart()
 	}

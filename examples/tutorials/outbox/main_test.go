@@ -14,7 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/examples/tutorials/bed"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestMain(m *testing.M) { bed.Main(m, main) }
@@ -72,7 +72,7 @@ func TestKilledProducerLosesNothingAndRepeatsNothing(t *testing.T) {
 	arguments := append(flow.PeerFlags("user:shop"), "-store", filepath.Join(t.TempDir(), "orders.db"), "-orders", strconv.Itoa(n))
 	for _, mark := range []int{10, 50, 90} {
 		app := bed.Run(t, arguments...)
-		transporttest.Eventually(t, "some jobs are stored", func() bool { return flow.Stored() >= mark })
+		testkit.Eventually(t, "some jobs are stored", func() bool { return flow.Stored() >= mark })
 		app.Kill()
 	}
 	if !bed.Run(t, arguments...).Wait() {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/examples/tutorials/bed"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestMain(m *testing.M) { bed.Main(m, main) }
@@ -37,7 +37,7 @@ func TestWhatIsConfirmedIsOnDisk(t *testing.T) {
 	ids := flow.Submit(false, bed.Payloads(100, payload))
 	flow.Work("worker", app.Port())
 	for _, mark := range []int{15, 45, 75} {
-		transporttest.Eventually(t, "some jobs are written", func() bool { return len(recorded(t, path)) >= mark })
+		testkit.Eventually(t, "some jobs are written", func() bool { return len(recorded(t, path)) >= mark })
 		app.Kill()
 		for _, id := range ids {
 			if flow.State(id) == "confirmed" && recorded(t, path)[id] == 0 {
