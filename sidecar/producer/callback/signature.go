@@ -1,8 +1,6 @@
 package callback
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -11,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/workpulling/workpulling/internal/base/textenc"
 )
@@ -52,15 +52,12 @@ func readSecret(file string) (SigningKeys, error) {
 
 // sign adds one signature for each key.
 func (keys SigningKeys) sign(header http.Header, id string, now time.Time, body []byte) {
-	timestamp := strconv.FormatInt(now.Unix(), 10)
-	var signatures []string
-	for _, key := range keys {
-		mac := hmac.New(sha256.New, key)
-		mac.Write([]byte(id + "." + timestamp + "."))
-		mac.Write(body)
-		signatures = append(signatures, "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+	signatures := make([]string, len(keys))
+	for i, key := range keys {
+		signer, _ := webhooks.NewWebhookRaw(key) // only an empty key fails, which ParseSecret refuses
+		signatures[i], _ = signer.Sign(id, now, body)
 	}
-	header.Set("Webhook-Id", id)
-	header.Set("Webhook-Timestamp", timestamp)
-	header.Set("Webhook-Signature", strings.Join(signatures, " "))
+	header.Set(webhooks.HeaderWebhookID, id)
+	header.Set(webhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
+	header.Set(webhooks.HeaderWebhookSignature, strings.Join(signatures, " "))
 }
