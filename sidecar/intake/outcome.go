@@ -1,9 +1,6 @@
 package intake
 
-import (
-	"encoding/json"
-	"strconv"
-)
+import "encoding/json"
 
 // outcome is the answer about one job.
 type outcome struct {
@@ -28,50 +25,6 @@ type lineOutcome struct {
 	// Line counts from 1, blank lines included, which have no answer.
 	Line int `json:"line"`
 	outcome
-}
-
-// appendTo appends the same JSON as json.Marshal. It avoids reflection because it runs per job.
-func (o *outcome) appendTo(out []byte) []byte { return o.appendMembers(append(out, '{')) }
-
-// appendTo is outcome.appendTo.
-func (l *lineOutcome) appendTo(out []byte) []byte {
-	out = append(out, `{"line":`...)
-	out = strconv.AppendInt(out, int64(l.Line), 10)
-	return l.appendMembers(append(out, ','))
-}
-
-func (o *outcome) appendMembers(out []byte) []byte {
-	out = appendText(append(out, `"id":`...), o.ID)
-	if o.Sequence != 0 {
-		out = strconv.AppendInt(append(out, `,"sequence":`...), o.Sequence, 10)
-	}
-	if o.State != "" {
-		out = appendText(append(out, `,"state":`...), o.State)
-	}
-	out = strconv.AppendBool(append(out, `,"new":`...), o.New)
-	if o.ContentUnchecked {
-		out = append(out, `,"contentUnchecked":true`...)
-	}
-	if o.Result != "" {
-		out = appendText(append(out, `,"result":`...), o.Result)
-	}
-	if o.Status != 0 {
-		out = strconv.AppendInt(append(out, `,"status":`...), int64(o.Status), 10)
-	}
-	if o.Problem != nil {
-		out = append(append(out, `,"problem":`...), marshal(o.Problem)...)
-	}
-	return append(out, '}')
-}
-
-// appendText appends a JSON string. Most ids need no escaping.
-func appendText(out []byte, text string) []byte {
-	for _, c := range []byte(text) {
-		if c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
-			return append(out, marshal(text)...)
-		}
-	}
-	return append(append(append(out, '"'), text...), '"')
 }
 
 // marshal writes one of the plain values of this package, which cannot fail.

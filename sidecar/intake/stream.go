@@ -327,7 +327,7 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 			cancel()
 		}
 		one := lineOutcome{Line: line.number, outcome: s.intake.outcome(&a)}
-		raw := append(one.appendTo(out.AvailableBuffer()), '\n')
+		raw := append(marshal(one), '\n')
 		if len(raw) > out.Available() {
 			s.deadline(s.control.SetWriteDeadline, s.intake.options.LineTimeout)
 		}

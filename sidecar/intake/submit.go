@@ -23,9 +23,6 @@ const (
 	maxWait     = jobs.MaxWait
 )
 
-// outcomeBytes is about how long an outcome is.
-const outcomeBytes = 128
-
 func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	wait, err := waitOf(r.URL.Query())
 	if err != nil {
@@ -238,21 +235,18 @@ func (i *Intake) write(w http.ResponseWriter, answers []answer, batch bool) {
 		return
 	}
 	status, pause := http.StatusOK, 0
-	list := append(make([]byte, 0, outcomeBytes*len(answers)), '[')
+	list := make([]outcome, len(answers))
 	for n := range answers {
-		one := i.outcome(&answers[n])
-		if p := one.Problem; p != nil {
-			status, pause = http.StatusMultiStatus, max(pause, p.RetryAfter)
+		list[n] = i.outcome(&answers[n])
+		if p := list[n].Problem; p != nil {
+			status = http.StatusMultiStatus
+			pause = max(pause, p.RetryAfter)
 		}
-		if n > 0 {
-			list = append(list, ',')
-		}
-		list = one.appendTo(list)
 	}
 	if pause > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(pause))
 	}
-	writeRaw(w, status, typeJSON, append(list, ']'))
+	writeJSON(w, status, typeJSON, list)
 }
 
 func (i *Intake) writeOne(w http.ResponseWriter, a *answer) {
@@ -263,8 +257,7 @@ func (i *Intake) writeOne(w http.ResponseWriter, a *answer) {
 		i.problemOf(a).write(w)
 		return
 	}
-	one := i.plainOutcome(a)
-	writeRaw(w, i.status(a), typeJSON, one.appendTo(nil))
+	writeJSON(w, i.status(a), typeJSON, i.plainOutcome(a))
 }
 
 // problemOf is the problem of an answer that has one. Its instance is the job, where there is one.
