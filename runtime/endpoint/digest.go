@@ -15,20 +15,7 @@ import (
 // Digest hashes a job's payload and headers, to detect a MessageID that is reused for another job.
 // It skips the headers that may differ between retries: the trace context, the CloudEvents time
 // that client libraries renew, and the options that hold a time.
-func Digest(job protocol.Job) queue.Digest { return digestWithout(job, isTimeOption) }
-
-// Repeats reports whether a job is the one that was stored with a digest. The first release knew no
-// options: it digested them like any other header, or dropped them if they were HTTP headers.
-func Repeats(job protocol.Job, stored queue.Digest) bool {
-	return stored == Digest(job) || matchesFirstReleaseDigest(job, stored)
-}
-
-func isTimeOption(key string) bool {
-	option := protocol.OptionOf(key)
-	return option == protocol.HeaderNotBefore || option == protocol.HeaderDelay || option == protocol.HeaderExpires
-}
-
-func digestWithout(job protocol.Job, skip func(key string) bool) queue.Digest {
+func Digest(job protocol.Job) queue.Digest {
 	d := digesters.Get().(*digester)
 	defer digesters.Put(d)
 	d.sum.Reset()
@@ -40,7 +27,7 @@ func digestWithout(job protocol.Job, skip func(key string) bool) queue.Digest {
 			protocol.HeaderCloudEvent + protocol.HeaderTraceParent, protocol.HeaderCloudEvent + protocol.HeaderTraceState:
 			continue
 		}
-		if !skip(key) {
+		if !isTimeOption(key) {
 			d.field(key)
 			d.field(job.Headers[key])
 		}
@@ -50,6 +37,11 @@ func digestWithout(job protocol.Job, skip func(key string) bool) queue.Digest {
 	d.sum.Write(job.Payload)
 	d.text = d.sum.Sum(d.text[:0])
 	return queue.Digest(d.text)
+}
+
+func isTimeOption(key string) bool {
+	option := protocol.OptionOf(key)
+	return option == protocol.HeaderNotBefore || option == protocol.HeaderDelay || option == protocol.HeaderExpires
 }
 
 // digester holds the reusable buffers for hashing one job.

@@ -64,8 +64,5 @@ func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch que
 	})
 	q.batches.Applied(&batch, err)
 	q.omittedResults.Add(uint64(result.OmittedResults))
-	if err != nil || len(result.Stores) != len(batch.Stores) { // the Controller reports a wrong count
-		return result, err
-	}
-	return q.correctVerdicts(ctx, &batch, result)
+	return result, err
 }

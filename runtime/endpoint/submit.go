@@ -120,8 +120,8 @@ func (p *Producer) check(s *submission) (err error) {
 
 // scheduleOf parses a job's options. It must not run on the loop, because it may ask the queue.
 //
-// The repeat of a stored job is never refused for its options: the first release did not check them,
-// and a delay that ended before the job's expiry at first may end after it now.
+// The repeat of a stored job is never refused for its options, because a delay that ended before
+// the job's expiry at first may end after it now.
 func (p *Producer) scheduleOf(job protocol.Job) (*protocol.Schedule, error) {
 	if !protocol.HasOptions(job.Headers) {
 		return nil, nil
@@ -131,7 +131,7 @@ func (p *Producer) scheduleOf(job protocol.Job) (*protocol.Schedule, error) {
 	if invalid == nil {
 		return schedule, nil
 	}
-	if state, err := p.Lookup(context.Background(), job.MessageID); err == nil && Repeats(job, state.Digest) {
+	if state, err := p.Lookup(context.Background(), job.MessageID); err == nil && Digest(job) == state.Digest {
 		// If the queue forgets the id before the write, the job must not run without its options.
 		return &protocol.Schedule{Expires: now.UTC()}, nil
 	}

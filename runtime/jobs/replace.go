@@ -100,7 +100,7 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequ
 		return keepSuccess(job, old), nil
 	case old.forgotten:
 		return ReplacementPlan{}, nil
-	case changesNothing(job, old.JobInfo) && endpoint.Repeats(job, old.digest):
+	case changesNothing(job, old.JobInfo) && endpoint.Digest(job) == old.digest:
 		return ReplacementPlan{found: old.StoreSeq}, nil
 	}
 	if err := s.mayReplace(ctx, old); err != nil {
@@ -180,7 +180,7 @@ func (s Service) checkKey(ctx context.Context, job protocol.Job, old queue.JobIn
 // remembers the content.
 func keepSuccess(job protocol.Job, old Record) ReplacementPlan {
 	if !old.forgotten {
-		return ReplacementPlan{Answer: succeeded(old.MessageID, old.StoreSeq, endpoint.Repeats(job, old.digest))}
+		return ReplacementPlan{Answer: succeeded(old.MessageID, old.StoreSeq, endpoint.Digest(job) == old.digest)}
 	}
 	unchecked := old.member.Digest == 0
 	repeats := unchecked || old.member.Digest == batches.ShortDigest(endpoint.Digest(job))

@@ -191,7 +191,7 @@ func (r *Request) resolveRepeat(ctx context.Context, e *Entry) {
 	switch {
 	case err != nil:
 		e.Err = err
-	case !endpoint.Repeats(e.Job, state.Digest):
+	case e.digest != state.Digest:
 		stored.Verdict = protocol.BodyMismatch
 		r.applyVerdict(ctx, e, stored)
 	case state.Accepted || !r.MustAcknowledge:

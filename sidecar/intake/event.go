@@ -49,7 +49,7 @@ func decodeJobs(header http.Header, kind, scope string, body []byte) ([]decoded,
 		return []decoded{newReader(header).one(body)}, nil
 	case header.Get(headerSpec) != "":
 		job, err := decodeBinary(header, body)
-		return []decoded{{job: job, err: err, raw: body, binary: header}}, nil
+		return []decoded{{job: job, err: err}}, nil
 	default:
 		return []decoded{decodePlain(header, scope, body)}, nil
 	}
@@ -60,10 +60,6 @@ type decoded struct {
 	job  protocol.Job
 	err  error
 	file string // see takeFileName
-	// raw is the event in JSON format, or the body that came with the headers in binary. It is kept for
-	// legacyJob and is valid as long as the request's body.
-	raw    []byte
-	binary http.Header
 }
 
 // takeFileName moves the file's name out of a job, so that its digest is the same without one.

@@ -8,8 +8,8 @@ import (
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 )
 
-// FuzzBinaryHeaders checks that both encodings of a header value are undone, and that an id never
-// differs from its legacy form unnoticed.
+// FuzzBinaryHeaders checks that both encodings of a header value are undone, and that an id differs
+// from the SDK's only by quotes or surrounding space.
 func FuzzBinaryHeaders(f *testing.F) {
 	for _, text := range []string{"a", `"a"`, `"a\`, `"`, `"a"b"`, "100%", "a%20", "€"} {
 		f.Add(text, "s")
@@ -25,7 +25,11 @@ func FuzzBinaryHeaders(f *testing.F) {
 		header := http.Header{headerSpec: {"1.0"}, "Ce-Id": {id}, "Ce-Source": {source}, "Ce-Type": {"t"}}
 		jobs, _ := decodeJobs(header, "", "", []byte("x"))
 		d := jobs[0]
-		if legacy, ok := d.legacyJob(); ok && d.err == nil && legacy.MessageID != d.job.MessageID && !d.idChanged() {
+		mayDiffer := strings.HasPrefix(source, `"`) || strings.TrimSpace(percentDecode(id)) != d.job.Headers["ce-id"]
+		if d.err != nil || mayDiffer {
+			return
+		}
+		if legacy, ok := (rawEvent{[]byte("x"), header}).legacyJob(); ok && legacy.MessageID != d.job.MessageID {
 			t.Errorf("the id changed from %q to %q", legacy.MessageID, d.job.MessageID)
 		}
 	})

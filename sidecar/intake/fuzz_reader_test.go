@@ -51,7 +51,7 @@ func checkReader(t *testing.T, header http.Header, body []byte) {
 		case d.err == nil && (!json.Valid(raw[n]) || d.job.Validate(0) != nil):
 			t.Errorf("%q was accepted as %v", raw[n], d.job)
 		}
-		if want, ok := (&decoded{raw: raw[n]}).legacyJob(); ok && d.err == nil {
+		if want, ok := (rawEvent{raw: raw[n]}).legacyJob(); ok && d.err == nil {
 			compareWithSDK(t, raw[n], want, d.job)
 		}
 	}

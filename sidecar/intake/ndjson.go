@@ -11,15 +11,14 @@ import (
 )
 
 // isStream reports whether an NDJSON request is a stream of events rather than one job whose payload
-// is JSON lines. Headers that identify a job make it one job, with two exceptions. Some clients add
-// an Idempotency-Key to every request, so a first line with a specversion outweighs the key. And an
-// event in binary mode stays a stream if the first release has stored it as one.
+// is JSON lines. Headers that identify a job make it one job, with one exception. Some clients add an
+// Idempotency-Key to every request, so a first line with a specversion outweighs the key.
 func (i *Intake) isStream(r *http.Request) (bool, error) {
-	if r.Header.Get(headerType) != "" { // only a plain body may have it
+	typed := r.Header.Get(headerType) != "" // only a plain body may have it
+	if typed || r.Header.Get(headerSpec) != "" {
 		return false, nil
 	}
-	binary := r.Header.Get(headerSpec) != ""
-	if !binary && r.Header.Get(headerKey) == "" {
+	if r.Header.Get(headerKey) == "" {
 		return true, nil
 	}
 	line, err := i.peekLine(r)
@@ -34,14 +33,8 @@ func (i *Intake) isStream(r *http.Request) (bool, error) {
 		context.AfterFunc(r.Context(), release)
 	}
 	reader := newReader(r.Header)
-	first := reader.one(line)
-	if !binary {
-		return reader.event.core[attributeVersion] != nil, nil
-	}
-	if i.useLegacyForm(r.Context(), &first) {
-		return true, first.err
-	}
-	return false, nil
+	reader.one(line)
+	return reader.event.core[attributeVersion] != nil, nil
 }
 
 // peekLine returns the first line of the body that is not blank, cut at the size of the largest

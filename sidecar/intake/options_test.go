@@ -172,8 +172,8 @@ func firstReleaseDigest(job protocol.Job) queue.Digest {
 	return sha256.Sum256(append(binary.BigEndian.AppendUint32(text, 0), job.Payload...))
 }
 
-func TestRepeatOfWhatTheFirstReleaseStoredIsARepeat(t *testing.T) {
-	for _, extension := range [][2]string{{"tenant", "a"}, {"workpullingdelay", "90"}, {"workpullingdelay", "soon"}, {"workpullingttl", "1"}} {
+func TestPlainRepeatOfWhatTheFirstReleaseStoredIsARepeat(t *testing.T) {
+	for _, extension := range [][2]string{{"tenant", "a"}, {"subject", "b"}} {
 		name, value := extension[0], extension[1]
 		for kind, f := range forms(fmt.Sprintf(",%q:%q", name, value)) {
 			job := protocol.Job{MessageID: "/s|1", Payload: []byte("1"), Headers: map[string]string{
@@ -195,8 +195,7 @@ func TestRepeatOfWhatTheFirstReleaseStoredIsARepeat(t *testing.T) {
 					t.Fatal(err)
 				}
 			})
-			// The first release dropped the header.
-			got := f.post(w.server.Config.Handler, "Workpulling-Key", "a").Body.String()
+			got := f.post(w.server.Config.Handler).Body.String()
 			if !strings.Contains(got, `"sequence":1,"state":"stored","new":false`) {
 				t.Errorf("%s with %s: %s", kind, extension, got)
 			}

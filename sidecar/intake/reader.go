@@ -128,7 +128,7 @@ func (r *reader) next() (decoded, error) {
 	if err != nil {
 		job.MessageID = r.event.messageID()
 	}
-	return decoded{job: job, err: err, raw: raw}, nil
+	return decoded{job: job, err: err}, nil
 }
 
 // read takes the next value, and its members if it is an object.

@@ -264,7 +264,22 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 		if next == len(group) {
 			return
 		}
-		s.intake.storeAgain(ctx, s.from, jobs, answers, func(n int) bool { return isNoCredit(answers[n].Err) })
+		s.storeAgain(ctx, jobs, answers)
+	}
+}
+
+// storeAgain stores the jobs that got no credit once more, and replaces their answers.
+func (s *stream) storeAgain(ctx context.Context, jobs []decoded, answers []answer) {
+	var again []decoded
+	var at []int
+	for n := range answers {
+		if isNoCredit(answers[n].Err) {
+			again = append(again, jobs[n])
+			at = append(at, n)
+		}
+	}
+	for n, a := range s.intake.store(ctx, s.from, again) {
+		answers[at[n]] = a
 	}
 }
 

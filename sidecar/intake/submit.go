@@ -118,8 +118,7 @@ func extendDeadline(w http.ResponseWriter, by time.Duration) {
 // answer is what became of one job of a request. It holds no payload once it is acknowledged.
 type answer = jobs.Entry
 
-// store submits jobs as their sender asks, and recognises the repeats among them that were stored in
-// their legacy form.
+// store submits jobs as their sender asks.
 func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answer {
 	ctx, cancel := context.WithTimeout(ctx, i.options.StoreTimeout)
 	defer cancel()
@@ -127,9 +126,6 @@ func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answe
 	limit := i.options.MaxPayload()
 	for n := range jobs {
 		d := &jobs[n]
-		if d.err != nil || d.idChanged() {
-			i.useLegacyForm(ctx, d)
-		}
 		d.takeFileName()
 		answers[n] = answer{Job: d.job, File: d.file, Err: d.err}
 		if len(d.job.Payload) > limit && !from.compareOnly {
@@ -140,33 +136,11 @@ func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answe
 		from.service.Compare(ctx, answers)
 	} else {
 		from.service.Submit(ctx, from.Request, answers)
-		i.storeAgain(ctx, from, jobs, answers, func(n int) bool {
-			return answers[n].Stored.Verdict == protocol.BodyMismatch && i.useLegacyForm(ctx, &jobs[n])
-		})
 	}
 	for n := range answers { // they outlive the memory that is reserved for the payloads
 		answers[n].Job = protocol.Job{MessageID: answers[n].Job.MessageID}
 	}
 	return answers
-}
-
-// storeAgain stores the selected jobs once more, and replaces their answers.
-func (i *Intake) storeAgain(ctx context.Context, from sender, jobs []decoded, answers []answer, selected func(n int) bool) {
-	var again []decoded
-	var at []int
-	for n := range answers {
-		if selected(n) {
-			answers[n].Acknowledge()
-			again = append(again, jobs[n])
-			at = append(at, n)
-		}
-	}
-	if len(again) == 0 {
-		return
-	}
-	for n, a := range i.store(ctx, from, again) {
-		answers[at[n]] = a
-	}
 }
 
 // acknowledge releases the receipts, so that the queue may eventually forget the ids of the jobs.

@@ -71,7 +71,7 @@ func (s *scenario) record(kind string) {
 			ids = append(ids, submitted.ID)
 		}
 		s.noteAnswers(r, f, slices.Compact(slices.Sorted(slices.Values(ids))))
-		r.expectRepeats(f)
+		r.expectRepeats(f, f.Submissions)
 	}
 	r.stop(os.Interrupt)
 

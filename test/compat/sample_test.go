@@ -75,8 +75,8 @@ func samplePath(release, kind string) string {
 
 // sample is an unpacked archive.
 type sample struct {
-	kind, dir string
-	flows     []*flow
+	release, kind, dir string
+	flows              []*flow
 }
 
 func unpack(t *testing.T, release, kind string) sample {
@@ -84,7 +84,7 @@ func unpack(t *testing.T, release, kind string) sample {
 	if _, err := os.Stat(archive); err != nil {
 		t.Fatalf("%v; run `make compat-sample RELEASE=%s`, and commit its files", err, release)
 	}
-	s := sample{kind: kind, dir: t.TempDir()}
+	s := sample{release: release, kind: kind, dir: t.TempDir()}
 	outputOf(t, exec.CommandContext(t.Context(), "tar", "-xzf", archive, "-C", s.dir))
 	s.flows = decode[[]*flow](t, tree(s.dir).read(t, flowsFile))
 	return s

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,7 +97,7 @@ func (s sample) expectWhole(i *installation) {
 	for _, f := range s.flows {
 		r.expectAnswers(f)
 		r.expectSchedules(f)
-		r.expectRepeats(f)
+		r.expectRepeats(f, s.repeatable(f))
 	}
 	r.stop(os.Interrupt)
 
@@ -154,8 +155,19 @@ func (r *run) expectSchedules(f *flow) {
 	}
 }
 
-func (r *run) expectRepeats(f *flow) {
-	for _, s := range f.Submissions {
+// repeatable leaves out the events that 0.1.0 parsed differently: those with a quoted header, and
+// those with Base64 data but no content type.
+func (s sample) repeatable(f *flow) []*submission {
+	if s.release != "0.1.0" {
+		return f.Submissions
+	}
+	return slices.DeleteFunc(slices.Clone(f.Submissions), func(event *submission) bool {
+		return strings.Contains(event.ID, "-quoted") || strings.HasSuffix(event.ID, "-base64")
+	})
+}
+
+func (r *run) expectRepeats(f *flow, submissions []*submission) {
+	for _, s := range submissions {
 		if got := r.post(f, s); got.New || got.ID != s.ID || got.Sequence != s.Sequence {
 			r.t.Errorf("the repeat of job %s of %s, number %d, was answered %+v", s.ID, f.Name, s.Sequence, got)
 		}

@@ -3,49 +3,26 @@ package intake
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// The legacy form of an event is the job that the first release made of it with the CloudEvents
-// SDK. It can differ from today's job in its digest and, in binary mode, in its id. Queues still
-// hold such jobs, so the form is computed to recognise their repeats.
-
-// useLegacyForm replaces d by its legacy form if that is stored, or by the error of a failed
-// look-up. It reports whether it has replaced d.
-func (i *Intake) useLegacyForm(ctx context.Context, d *decoded) bool {
-	job, ok := d.legacyJob()
-	if !ok {
-		return false
-	}
-	state, err := i.options.Flow.Lookup(ctx, job.MessageID)
-	if errors.Is(err, endpoint.ErrNotFound) || err == nil && !endpoint.Repeats(job, state.Digest) {
-		return false
-	}
-	*d = decoded{job: job, err: err}
-	return true
+// rawEvent is an event in JSON format, or the body that came with the headers in binary mode.
+type rawEvent struct {
+	raw    []byte
+	binary http.Header
 }
 
-// idChanged reports whether the legacy form has another id, as it has for a quoted header.
-func (d *decoded) idChanged() bool {
-	return d.binary != nil && (strings.HasPrefix(d.binary.Get("Ce-Source"), `"`) ||
-		strings.TrimSpace(percentDecode(d.binary.Get("Ce-Id"))) != d.job.Headers["ce-id"])
-}
-
-// legacyJob returns the legacy form without its time, which no digest covers. It returns false if
-// the first release refused the event.
-func (d *decoded) legacyJob() (protocol.Job, bool) {
+// legacyJob returns the job that release 0.1.0 made of an event with the CloudEvents SDK, without its
+// time. It returns false if that release refused the event. The fuzz tests compare the reader with it.
+func (d rawEvent) legacyJob() (protocol.Job, bool) {
 	var e cloudevents.Event
 	media := typeJSON
 	switch {
@@ -53,7 +30,7 @@ func (d *decoded) legacyJob() (protocol.Job, bool) {
 		return protocol.Job{}, false
 	case d.binary != nil:
 		e, media = legacyBinary(d.binary, d.raw), defaultContentType
-	case !fewScalarAttributes(d.raw) || !legacyStructured(d.raw, &e):
+	case !legacyStructured(d.raw, &e):
 		return protocol.Job{}, false
 	}
 	if e.SpecVersion() != specVersion || e.Validate() != nil {
@@ -73,30 +50,6 @@ func (d *decoded) legacyJob() (protocol.Job, bool) {
 	}
 	job := protocol.Job{MessageID: eventID(e.Source(), e.ID()), Headers: headers, Payload: bytes.Clone(e.Data())}
 	return job, job.Validate(0) == nil
-}
-
-// maxLegacyMembers is far above protocol.MaxHeaders, because null and empty members made no header.
-const maxLegacyMembers = 1000
-
-// fewScalarAttributes reports whether the first release could have stored an event of this shape.
-// The SDK builds every array and object before it refuses them, at many times their size.
-func fewScalarAttributes(raw []byte) bool {
-	tokens := jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	if _, err := tokens.ReadToken(); err != nil {
-		return false
-	}
-	for range maxLegacyMembers {
-		name, err := tokens.ReadToken()
-		if err != nil || name.Kind() == '}' {
-			return err == nil
-		}
-		isData := name.String() == "data"
-		value, err := tokens.ReadValue()
-		if err != nil || !isData && (value.Kind() == '{' || value.Kind() == '[') {
-			return false
-		}
-	}
-	return false
 }
 
 // spacedBase64 matches white space that the SDK can trip over and that the first release skipped.
