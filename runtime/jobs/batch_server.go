@@ -53,7 +53,7 @@ func (s *Server) FanOut(ctx context.Context, r *pb.FanOutRequest) (*pb.BatchStat
 		return nil, err
 	}
 	submission := batches.Submission{Name: name, FanOut: true, StepFollows: r.GetStepFollows(), Listed: r.Listed, Cancellations: new(int64)}
-	request := Request{Submission: submission, Target: service.Producer}
+	request := Request{Submission: submission}
 	if err := service.submitAll(ctx, request, r.GetMembers()...); err != nil || !r.GetLast() {
 		return &pb.BatchStatus{}, err
 	}

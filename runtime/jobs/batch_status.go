@@ -220,11 +220,7 @@ func (s Service) countResults(ctx context.Context, b *batches.Batch) (counts job
 
 // BatchOf returns the id of a job's batch, or "" if it has none or the caller may not know of it.
 func (s Service) BatchOf(ctx context.Context, ref queue.JobRef) string {
-	producer, ok := s.Flow.(*endpoint.Producer)
-	if !ok {
-		return ""
-	}
-	if b := producer.Batches().BatchOf(ctx, ref); b != nil && s.mayKnowJobsOf(ctx, b.Owner) {
+	if b := s.Producer.Batches().BatchOf(ctx, ref); b != nil && s.mayKnowJobsOf(ctx, b.Owner) {
 		return b.ID()
 	}
 	return ""

@@ -116,7 +116,7 @@ func (s Service) selectDeadLetters(ctx context.Context, filter DeadLetterFilter,
 }
 
 func (s Service) readDeadLetters(ctx context.Context, after int64, limit int) ([]jobjson.DeadLetter, error) {
-	stored, err := s.Flow.ListDeadLetters(ctx, after, limit)
+	stored, err := s.Producer.ListDeadLetters(ctx, after, limit)
 	letters := make([]jobjson.DeadLetter, len(stored))
 	for i, l := range stored {
 		letters[i] = jobjson.DeadLetter{ID: l.MessageID, Sequence: l.StoreSeq, PayloadBytes: l.PayloadBytes, Attempts: l.Attempts, Reason: l.Reason, Since: l.Since}
@@ -134,14 +134,14 @@ func (s Service) readTypes(ctx context.Context, letters []jobjson.DeadLetter) er
 	for i, letter := range letters {
 		refs[i] = RefOf(letter)
 	}
-	types, err := s.Flow.JobTypes(ctx, refs)
+	types, err := s.Producer.JobTypes(ctx, refs)
 	for i := range types {
 		letters[i].Type = types[i]
 	}
 	return err
 }
 
-// AddTypes gives dead letters their types, unless the Flow knows no types.
+// AddTypes gives dead letters their types, unless the queue knows no types.
 func (s Service) AddTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
 	if err := s.readTypes(ctx, letters); !errors.Is(err, errors.ErrUnsupported) {
 		return err
@@ -178,7 +178,7 @@ func (s Service) DeadLetterByID(ctx context.Context, id string) (queue.JobRef, e
 
 // DeadLetterPayload returns a dead letter as it was submitted, and logs who read it.
 func (s Service) DeadLetterPayload(ctx context.Context, letter jobjson.DeadLetter) (protocol.Job, error) {
-	job, err := s.Flow.ReadJob(ctx, letter.Sequence)
+	job, err := s.Producer.ReadJob(ctx, letter.Sequence)
 	switch {
 	case errors.As(err, new(*queue.DamagedError)):
 		return protocol.Job{}, &Error{Damaged, DamagedAdvice, RefOf(letter)}
@@ -194,25 +194,25 @@ func (s Service) DeadLetterPayload(ctx context.Context, letter jobjson.DeadLette
 // Decision is what an administrator does with a dead letter or an orphan.
 type Decision struct {
 	name  string
-	write func(flow Flow, ctx context.Context, ref queue.JobRef, audit string) error
+	write func(producer *endpoint.Producer, ctx context.Context, ref queue.JobRef, audit string) error
 }
 
 // The decisions.
 var (
-	Redrive      = Decision{queue.AuditRedrive, Flow.Redrive}
-	Drop         = Decision{queue.AuditDrop, Flow.Drop}
-	AcceptOrphan = Decision{queue.AuditAcceptOrphan, Flow.AcceptOrphan}
+	Redrive      = Decision{queue.AuditRedrive, (*endpoint.Producer).Redrive}
+	Drop         = Decision{queue.AuditDrop, (*endpoint.Producer).Drop}
+	AcceptOrphan = Decision{queue.AuditAcceptOrphan, (*endpoint.Producer).AcceptOrphan}
 )
 
 // Decide applies a decision to one job, and records it in the log and the audit trail. It refuses to
 // redrive a damaged job.
 func (s Service) Decide(ctx context.Context, d Decision, ref queue.JobRef, reason string) error {
 	if d.name == queue.AuditRedrive {
-		if _, err := s.Flow.ReadJob(ctx, ref.StoreSeq); errors.As(err, new(*queue.DamagedError)) {
+		if _, err := s.Producer.ReadJob(ctx, ref.StoreSeq); errors.As(err, new(*queue.DamagedError)) {
 			return &Error{Damaged, DamagedAdvice, ref}
 		}
 	}
-	err := d.write(s.Flow, ctx, ref, s.Caller.audit(reason))
+	err := d.write(s.Producer, ctx, ref, s.Caller.audit(reason))
 	if err == nil {
 		s.logDecision("A person decided about a job", reason, "deed", d.name, "messageID", ref.MessageID, "sequence", ref.StoreSeq)
 	}
@@ -234,7 +234,7 @@ func (s Service) DecideMany(ctx context.Context, d Decision, letters []jobjson.D
 			break
 		}
 		group.Go(func() error {
-			switch err := d.write(s.Flow, ctx, RefOf(letter), s.Caller.audit(reason)); {
+			switch err := d.write(s.Producer, ctx, RefOf(letter), s.Caller.audit(reason)); {
 			case err == nil:
 				done.Add(1)
 			case errors.Is(err, endpoint.ErrNotFound):

@@ -29,7 +29,7 @@ func (s Service) submitFinalStep(ctx context.Context, r Request, e *Entry) {
 	if known != nil {
 		e.answerFrom(*known)
 	}
-	r.store(ctx, []*Entry{e})
+	s.store(ctx, &r, []*Entry{e})
 	if known == nil {
 		s.seal(ctx, r, id, e)
 	}
@@ -41,7 +41,7 @@ func (s Service) replaceFinalStep(ctx context.Context, r Request, e *Entry) {
 	e.becomeFinalStep(id)
 	s.plan(ctx, r.OnlySequence, entries)
 	if e.Err != nil || e.Plan.Answer != nil {
-		r.store(ctx, entries)
+		s.store(ctx, &r, entries)
 		return
 	}
 	found := false
@@ -54,7 +54,7 @@ func (s Service) replaceFinalStep(ctx context.Context, r Request, e *Entry) {
 		e.Err = &Error{Problem: AlreadyFinished, Text: "the final step or its batch is no longer kept, so nothing was replaced; submit a new batch"}
 		return
 	}
-	r.store(ctx, entries)
+	s.store(ctx, &r, entries)
 	s.replan(ctx, r, entries)
 	s.seal(ctx, r, id, e)
 }

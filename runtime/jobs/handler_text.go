@@ -89,7 +89,7 @@ func (s Service) hideText(ctx context.Context, texts ...jobText) (undecided erro
 
 // submitterOf returns "" if the submitter is unknown. A sequence of 0 stands for the id's current job.
 func (s Service) submitterOf(ctx context.Context, ref queue.JobRef) string {
-	job, err := s.Flow.Inspect(ctx, ref.MessageID)
+	job, err := s.Producer.Inspect(ctx, ref.MessageID)
 	replaced := ref.StoreSeq != 0 && job.StoreSeq != ref.StoreSeq
 	if err != nil || replaced {
 		return ""

@@ -36,7 +36,7 @@ func TestOnlyTheTextOfAnothersJobIsReviewed(t *testing.T) {
 			reviews = append(reviews, verb)
 			return transport.Submitter{}, &transport.Refusal{Label: transport.LabelForbidden}
 		}
-		got := Service{Flow: producer, Caller: caller}.DeadLetterReason(t.Context(), queue.JobRef{MessageID: "a", StoreSeq: 1}, c.reason)
+		got := Service{Producer: producer, Caller: caller}.DeadLetterReason(t.Context(), queue.JobRef{MessageID: "a", StoreSeq: 1}, c.reason)
 		if got != c.want || !slices.Equal(reviews, c.reviews) {
 			t.Errorf("%s: got %q after the reviews %v, want %q after %v", name, got, reviews, c.want, c.reviews)
 		}

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"context"
 	"strings"
 	"testing"
 
@@ -17,21 +16,21 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// oneSuccess is a flow whose only job has succeeded with a log and an input.
-type oneSuccess struct{ Flow }
-
-func (oneSuccess) Inspect(context.Context, string) (job endpoint.JobDetails, err error) {
+// successWithInput returns a producer whose only job, a of ann, has succeeded with a log and an input.
+func successWithInput(t *testing.T) *endpoint.Producer {
 	parts := history.Parts{Log: history.Part{Data: []byte("end"), Size: 9}, Input: history.InputOf(nil, []byte("secret"))}
-	job.Status = queue.StatusConfirmed
-	job.Submitter = "ann"
-	job.History = []queue.Attempt{{Output: protocol.Output(history.Pack(history.Output{}, parts))}}
-	return job, nil
+	ref := queue.JobRef{MessageID: "a", StoreSeq: 1}
+	attempt := queue.Attempt{Number: 1, Outcome: protocol.Confirmed, Output: protocol.Output(history.Pack(history.Output{}, parts))}
+	return producerAfter(t, queue.Batch{
+		Stores:   []queue.StoreRequest{{Job: protocol.Job{MessageID: "a", Payload: []byte("x")}, Submitter: "ann"}},
+		History:  []queue.JobAttempt{{JobRef: ref, Attempt: attempt}},
+		Confirms: []queue.JobRef{ref},
+	})
 }
 
 func TestALookUpShowsLogsOnlyWithTheRightAndNeverTheInput(t *testing.T) {
 	for verb, want := range map[string]*jobjson.Log{transport.VerbGet: nil, transport.VerbReadPayload: {Text: "end", Size: 9, Cut: true}} {
-		s := serviceFor(t, nil, "ann", verb)
-		s.Flow = oneSuccess{}
+		s := serviceFor(t, successWithInput(t), "ann", verb)
 		job, err := s.LookUp(t.Context(), 0, "a")
 		if err != nil {
 			t.Fatal(err)

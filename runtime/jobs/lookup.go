@@ -19,7 +19,7 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 	if err == nil && wait > 0 && job.Status == queue.StatusStored {
 		waiting, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		_, _ = s.Flow.Wait(waiting, job.JobRef) // however the wait ends, the answer is the stored state
+		_, _ = s.Producer.Wait(waiting, job.JobRef) // however the wait ends, the answer is the stored state
 		job, err = s.record(ctx, s.readDetailsOrState, readForgottenSummary, job.MessageID)
 	}
 	if err != nil {
@@ -27,15 +27,13 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 	}
 	// Inspect has the progress only of a stored job. A dead letter has a last failure too.
 	if job.Phase == "" && job.Status != queue.StatusConfirmed {
-		job.JobProgress, _ = s.Flow.Progress(ctx, job.JobRef)
+		job.JobProgress, _ = s.Producer.Progress(ctx, job.JobRef)
 	}
 	if job.Status != queue.StatusDeadLettered {
 		job.LastFailure = cmp.Or(job.LastFailure, job.Reason)
 	}
-	if producer, ok := s.Flow.(*endpoint.Producer); ok {
-		settings := producer.History()
-		job.Kept = jobjson.Kept{Logs: settings.Logs, Inputs: settings.Inputs}
-	}
+	settings := s.Producer.History()
+	job.Kept = jobjson.Kept{Logs: settings.Logs, Inputs: settings.Inputs}
 	_ = s.hideText(ctx, job.text())
 	if job.confidential() && s.Caller.check(ctx, transport.VerbReadPayload) != nil {
 		job.Kept.Withheld = true

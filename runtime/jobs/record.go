@@ -47,12 +47,8 @@ func (s Service) record(ctx context.Context, row rowReader, forgotten forgottenR
 			return job, err
 		}
 	}
-	producer, ok := s.Flow.(*endpoint.Producer)
-	if !ok {
-		return Record{}, endpoint.ErrNotFound // a user's own Flow decides which jobs exist
-	}
 	for _, id := range ids {
-		job, err := forgotten(ctx, producer, id)
+		job, err := forgotten(ctx, s.Producer, id)
 		if err != nil || job.StoreSeq != 0 {
 			return job, err
 		}
@@ -65,7 +61,7 @@ func (s Service) readState(ctx context.Context, id string) (Record, error) {
 	if err := protocol.CheckID("message id", id); err != nil {
 		return Record{}, err
 	}
-	state, err := s.Flow.Lookup(ctx, id)
+	state, err := s.Producer.Lookup(ctx, id)
 	job := Record{digest: state.Digest}
 	job.JobRef = queue.JobRef{MessageID: id, StoreSeq: state.StoreSeq}
 	job.Status = state.Status
@@ -79,7 +75,7 @@ func (s Service) readDetails(ctx context.Context, id string) (Record, error) {
 	if err := protocol.CheckID("message id", id); err != nil {
 		return Record{}, err
 	}
-	details, err := s.Flow.Inspect(ctx, id)
+	details, err := s.Producer.Inspect(ctx, id)
 	job := Record{JobDetails: details}
 	job.splitHistory()
 	return job, err

@@ -50,7 +50,7 @@ func (s *Server) admit(ctx context.Context, rights Rights) (Service, error) {
 		return Service{}, endpoint.ErrUnavailable
 	}
 	caller, err := rights.Admit(ctx, s.Access)
-	return Service{Flow: producer, Producer: producer, Caller: caller, Log: s.Log}, err
+	return Service{Producer: producer, Caller: caller, Log: s.Log}, err
 }
 
 // GetCapabilities implements pb.JobsServer.

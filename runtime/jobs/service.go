@@ -19,30 +19,11 @@ import (
 // MaxWait is the longest that one request waits for a job.
 const MaxWait = 5 * time.Minute
 
-// Flow is the part of an *endpoint.Producer that serves look-ups, dead letters, orphans and the audit
-// trail. It is an interface because users of sidecar/intake can supply their own.
-type Flow interface {
-	Inspect(ctx context.Context, messageID string) (endpoint.JobDetails, error)
-	Lookup(ctx context.Context, messageID string) (queue.JobState, error)
-	Progress(ctx context.Context, ref queue.JobRef) (endpoint.JobProgress, error)
-	Wait(ctx context.Context, ref queue.JobRef) (endpoint.Settled, error)
-	ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error)
-	JobTypes(ctx context.Context, refs []queue.JobRef) ([]string, error)
-	ReadJob(ctx context.Context, seq int64) (protocol.Job, error)
-	Redrive(ctx context.Context, ref queue.JobRef, audit string) error
-	Drop(ctx context.Context, ref queue.JobRef, audit string) error
-	ListOrphans(ctx context.Context, after int64, limit int) ([]queue.JobInfo, error)
-	AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error
-	ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error)
-}
-
 // Service carries out the operations for one admitted caller. Where a method takes several ids, they
 // are the readings of one name, and the first that names a job counts.
 //
 // Errors are an *Error, a *transport.Refusal, or those of the endpoint.Producer.
 type Service struct {
-	Flow Flow
-	// Producer may be nil for the operations that Flow serves.
 	Producer *endpoint.Producer
 	Caller   Caller
 	Log      logr.Logger
@@ -199,7 +180,7 @@ func (s Service) Erase(ctx context.Context, reason string, ids ...string) error 
 
 // Orphan returns the orphan with a sequence.
 func (s Service) Orphan(ctx context.Context, seq int64) (queue.JobRef, error) {
-	orphans, err := s.Flow.ListOrphans(ctx, seq-1, 1)
+	orphans, err := s.Producer.ListOrphans(ctx, seq-1, 1)
 	if err != nil || len(orphans) == 0 || orphans[0].StoreSeq != seq {
 		return queue.JobRef{}, cmp.Or(err, endpoint.ErrNotFound)
 	}

@@ -20,19 +20,14 @@ var ErrNotJoined = errors.New("the job has not joined its batch yet")
 
 // Request is what a caller asks for all jobs of one submission.
 type Request struct {
-	// Submission says whether the jobs replace others, and which batch they join. Both need
-	// Service.Producer. Submit sets its Owner and Jobs.
+	// Submission says whether the jobs replace others, and which batch they join.
+	// Submit sets its Owner and Jobs.
 	batches.Submission
-	// Target is the producer, or the Flow of an intake.
-	Target interface {
-		SubmitBatch(ctx context.Context, entries []endpoint.Submission) []endpoint.Answer
-		Lookup(ctx context.Context, messageID string) (queue.JobState, error)
-	}
 	// MustAcknowledge keeps the refusal of a repeat whose job is not acknowledged yet.
 	MustAcknowledge bool
 	// OnlySequence, unless 0, makes Replace refuse a job unless the one with its id has this sequence.
 	OnlySequence int64
-	// Unique merges a single job into an equal one that waits. It needs Service.Producer, and excludes Submission.
+	// Unique merges a single job into an equal one that waits. It excludes Submission.
 	Unique bool
 	// FinalStep makes a single job wait for the batch of Submission instead of joining it.
 	FinalStep bool
@@ -98,7 +93,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 		return
 	}
 	if r.Name == "" && !r.Replace {
-		r.store(ctx, all)
+		s.store(ctx, &r, all)
 		return
 	}
 	if r.Replace {
@@ -114,7 +109,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 			e.answerFrom(record)
 		}
 	}
-	r.store(ctx, all)
+	s.store(ctx, &r, all)
 	if r.Replace {
 		s.replan(ctx, r, all)
 	}
@@ -122,7 +117,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 }
 
 // store carries out the plans of the entries, and checks whether refused jobs are already stored.
-func (r *Request) store(ctx context.Context, entries []*Entry) {
+func (s Service) store(ctx context.Context, r *Request, entries []*Entry) {
 	submissions := make([]endpoint.Submission, 0, len(entries))
 	for _, e := range entries {
 		if e.Err == nil && e.Plan.Answer == nil {
@@ -131,33 +126,33 @@ func (r *Request) store(ctx context.Context, entries []*Entry) {
 	}
 	var answers []endpoint.Answer
 	if len(submissions) > 0 {
-		answers = r.Target.SubmitBatch(ctx, submissions)
+		answers = s.Producer.SubmitBatch(ctx, submissions)
 	}
 	for _, e := range entries {
 		if e.Err == nil && e.Plan.Answer != nil {
-			r.applyVerdict(ctx, e, *e.Plan.Answer)
+			s.applyVerdict(ctx, r, e, *e.Plan.Answer)
 		} else if e.Err == nil {
 			e.Receipt = answers[0].Receipt
 			e.Err = answers[0].Err
 			answers = answers[1:]
 		}
 		if e.Receipt != nil {
-			r.applyVerdict(ctx, e, e.Receipt.Stored)
+			s.applyVerdict(ctx, r, e, e.Receipt.Stored)
 		} else if e.mayBeRepeat() {
-			r.resolveRepeat(ctx, e)
+			s.resolveRepeat(ctx, r, e)
 		}
 	}
 }
 
 // applyVerdict sets the entry's state from what the queue made of the job.
-func (r *Request) applyVerdict(ctx context.Context, e *Entry, stored protocol.Stored) {
+func (s Service) applyVerdict(ctx context.Context, r *Request, e *Entry, stored protocol.Stored) {
 	e.Stored = stored
 	switch stored.Verdict {
 	case protocol.AlreadyConfirmed:
 		e.State = queue.StatusConfirmed
 	case protocol.AlreadyDeadLettered: // also the verdict on a dropped or cancelled job
 		e.State = queue.StatusDeadLettered
-		if state, err := r.Target.Lookup(ctx, e.Job.MessageID); err == nil {
+		if state, err := s.Producer.Lookup(ctx, e.Job.MessageID); err == nil {
 			e.State = state.Status
 		}
 	case protocol.BodyMismatch:
@@ -182,8 +177,8 @@ func (e *Entry) mayBeRepeat() bool {
 
 // resolveRepeat replaces a refusal if the job is already stored, because a repeat needs no credit.
 // It issues no receipt, so it does not change when the id may be forgotten.
-func (r *Request) resolveRepeat(ctx context.Context, e *Entry) {
-	state, err := r.Target.Lookup(ctx, e.Job.MessageID)
+func (s Service) resolveRepeat(ctx context.Context, r *Request, e *Entry) {
+	state, err := s.Producer.Lookup(ctx, e.Job.MessageID)
 	if errors.Is(err, endpoint.ErrNotFound) {
 		return
 	}
@@ -193,7 +188,7 @@ func (r *Request) resolveRepeat(ctx context.Context, e *Entry) {
 		e.Err = err
 	case e.digest != state.Digest:
 		stored.Verdict = protocol.BodyMismatch
-		r.applyVerdict(ctx, e, stored)
+		s.applyVerdict(ctx, r, e, stored)
 	case state.Accepted || !r.MustAcknowledge:
 		e.Err = nil
 		e.Stored = stored
@@ -223,7 +218,7 @@ func (s Service) replan(ctx context.Context, r Request, entries []*Entry) {
 			return
 		}
 		s.plan(ctx, r.OnlySequence, again)
-		r.store(ctx, again)
+		s.store(ctx, &r, again)
 	}
 }
 
@@ -236,7 +231,7 @@ func (s Service) refuseUnannounced(ctx context.Context, r Request, entries []*En
 		}
 		e.Err = cause
 		if e.mayBeRepeat() && s.Producer.Batches().Contains(ctx, e.Job.MessageID) {
-			r.resolveRepeat(ctx, e)
+			s.resolveRepeat(ctx, &r, e)
 		}
 	}
 }

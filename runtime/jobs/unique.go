@@ -23,7 +23,7 @@ func (s *Server) SubmitUniqueJob(ctx context.Context, r *pb.SubmitUniqueJobReque
 	}
 	job := protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()}
 	entries := []Entry{{Job: job, Err: job.Validate(0)}}
-	service.Submit(ctx, Request{Unique: true, Target: service.Producer, MustAcknowledge: true}, entries)
+	service.Submit(ctx, Request{Unique: true, MustAcknowledge: true}, entries)
 	e := &entries[0]
 	e.Acknowledge()
 	return &pb.SubmitUniqueJobResponse{MessageId: e.Job.MessageID, Sequence: e.Stored.StoreSeq, Verdict: pb.StoreVerdict(e.Stored.Verdict)}, refusalOf(e.Err)
@@ -41,7 +41,7 @@ func (s Service) submitUnique(ctx context.Context, r Request, e *Entry) {
 		return
 	}
 	merged, err := s.Producer.MergeOrStore(ctx, content, func() queue.JobRef {
-		r.store(ctx, []*Entry{e})
+		s.store(ctx, &r, []*Entry{e})
 		if e.Err != nil || e.Stored.Verdict != protocol.StoredNew { // the job of a repeat may have another owner or delay
 			return queue.JobRef{}
 		}
@@ -51,7 +51,7 @@ func (s Service) submitUnique(ctx context.Context, r Request, e *Entry) {
 		e.Err = err
 	} else if merged.StoreSeq != 0 {
 		e.Job.MessageID = merged.MessageID
-		r.applyVerdict(ctx, e, protocol.Stored{MessageID: merged.MessageID, StoreSeq: merged.StoreSeq, Verdict: protocol.AlreadyStored})
+		s.applyVerdict(ctx, &r, e, protocol.Stored{MessageID: merged.MessageID, StoreSeq: merged.StoreSeq, Verdict: protocol.AlreadyStored})
 	}
 }
 

@@ -54,7 +54,7 @@ func memoryQueue(t *testing.T) *memory.Queue {
 func submitUnique(t *testing.T, p *endpoint.Producer, account string, job protocol.Job) Entry {
 	t.Helper()
 	entries := []Entry{{Job: job}}
-	serviceFor(t, p, account, transport.VerbCreate).Submit(t.Context(), Request{Unique: true, Target: p}, entries)
+	serviceFor(t, p, account, transport.VerbCreate).Submit(t.Context(), Request{Unique: true}, entries)
 	entries[0].Acknowledge()
 	return entries[0]
 }

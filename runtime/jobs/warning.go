@@ -63,19 +63,15 @@ func endOf(a queue.Attempt) time.Time { return a.StartedAt.Add(a.Duration) }
 // waitsWhileOthersFail reports whether a job's retry is overdue, and its submitter's other jobs have
 // gone on failing. A paused pool may try other jobs for many minutes before this one fails again.
 func (s Service) waitsWhileOthersFail(ctx context.Context, job queue.JobDetails, failedAt time.Time) bool {
-	producer, ok := s.Flow.(*endpoint.Producer)
-	if !ok {
-		return false
-	}
-	progress, err := producer.Progress(ctx, job.JobRef)
+	progress, err := s.Producer.Progress(ctx, job.JobRef)
 	overdue := progress.Phase == delivery.JobRunnable && progress.NextTry.IsZero()
 	if err != nil || !overdue || !s.mayKnowJobsOf(ctx, job.Submitter) {
 		return false
 	}
 	failed := 1
 	lasts := false
-	for _, next := range neighbours(ctx, producer, job.StoreSeq) {
-		other, err := producer.Inspect(ctx, next.MessageID)
+	for _, next := range neighbours(ctx, s.Producer, job.StoreSeq) {
+		other, err := s.Producer.Inspect(ctx, next.MessageID)
 		run := failuresInARow(other.JobDetails)
 		if err != nil || len(run) == 0 || other.Submitter != job.Submitter {
 			continue

@@ -54,7 +54,7 @@ func TestOnlyAJobThatKeepsFailingHasAWarning(t *testing.T) {
 		job := queue.JobDetails{History: c.history}
 		job.MessageID, job.Status, job.Attempts = "a", c.status, c.attempts
 		job.Submitter = "ann"
-		got := serviceFor(t, nil, "ann", transport.VerbCreate).Warning(t.Context(), job)
+		got := serviceFor(t, producerWith(t), "ann", transport.VerbCreate).Warning(t.Context(), job)
 		if c.warns != (got != "") || c.warns && !strings.Contains(got, `"bad\n\x1b[2J\u202erow". `+failingRemedy) {
 			t.Errorf("%s: got the warning %q, want one: %v", name, got, c.warns)
 		}
@@ -71,15 +71,6 @@ const untried = -1
 
 func producerWith(t *testing.T, jobs ...storedJob) *endpoint.Producer {
 	t.Helper()
-	must := func(err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	q, err := memory.New(memory.Options{DeduplicationWindow: time.Hour})
-	must(err)
-	_, epoch, err := q.Load(t.Context(), "", func(queue.Row) error { return nil })
-	must(err)
 	var stores, failures queue.Batch
 	for i, job := range jobs {
 		ref := queue.JobRef{MessageID: job.id, StoreSeq: int64(i + 1)}
@@ -89,7 +80,22 @@ func producerWith(t *testing.T, jobs ...storedJob) *endpoint.Producer {
 			failures.History = append(failures.History, queue.JobAttempt{JobRef: ref, Attempt: tried(1, protocol.Nacked, job.failedAt)})
 		}
 	}
-	for _, write := range []queue.Batch{stores, failures} {
+	return producerAfter(t, stores, failures)
+}
+
+// producerAfter returns a running producer whose queue has taken the writes.
+func producerAfter(t *testing.T, writes ...queue.Batch) *endpoint.Producer {
+	t.Helper()
+	must := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	q, err := memory.New(memory.Options{DeduplicationWindow: time.Hour})
+	must(err)
+	_, epoch, err := q.Load(t.Context(), "", func(queue.Row) error { return nil })
+	must(err)
+	for _, write := range writes {
 		_, err := q.Apply(t.Context(), epoch, write)
 		must(err)
 	}
@@ -115,10 +121,7 @@ func serviceFor(t *testing.T, producer *endpoint.Producer, account, granted stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	if producer == nil {
-		return Service{Caller: caller}
-	}
-	return Service{Flow: producer, Producer: producer, Caller: caller}
+	return Service{Producer: producer, Caller: caller}
 }
 
 func TestAJobThatWaitsForItsRetryWarnsIfItsSubmittersJobsKeepFailing(t *testing.T) {

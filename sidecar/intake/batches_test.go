@@ -264,7 +264,7 @@ func (q *fullForMetadata) WriteMetadata(ctx context.Context, epoch queue.Epoch, 
 func TestAJobIsAnsweredOnlyOnceItIsInItsBatch(t *testing.T) {
 	q := &fullForMetadata{}
 	h := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
-		q.Queue, p.Queue, o.Authorizer = p.Queue.(*memory.Queue), q, users
+		q.Queue, p.Queue, o.Authorizer = p.Queue.(*faultyQueue).Queue, q, users
 	}).server.Config.Handler
 	q.full.Store(new("m/")) // the members
 	play(t, h, step{"alice", later + "a" + inMay + "x", 503, "joins its batch as soon as"})
@@ -298,7 +298,7 @@ func TestCancellingABatchCoversTheJobsOfAnAbandonedRequest(t *testing.T) {
 	t.Parallel()
 	q := &slowStores{began: make(chan struct{}, 1), release: make(chan struct{})}
 	h := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
-		q.FeatureQueue, p.Queue, o.Authorizer = p.Queue.(*memory.Queue), q, users
+		q.FeatureQueue, p.Queue, o.Authorizer = p.Queue.(*faultyQueue).Queue, q, users
 	}).server.Config.Handler
 	ctx, interrupt := context.WithCancel(t.Context())
 	go func() {
@@ -353,7 +353,7 @@ func TestAQueueWithoutBatchesRefusesTheHeaderButNotTheClient(t *testing.T) {
 
 func TestABatchRemembersASuccessAndItsContentAfterTheWindow(t *testing.T) {
 	w := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
-		p.Queue.(*memory.Queue).SetDeduplicationWindow(0)
+		p.Queue.(*faultyQueue).SetDeduplicationWindow(0)
 		p.CompactEvery, o.Authorizer = time.Millisecond, users
 	})
 	w.work(func(context.Context, protocol.Delivery) endpoint.Result {

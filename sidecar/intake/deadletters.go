@@ -73,7 +73,7 @@ func (i *Intake) readDeadLetterPayload(w http.ResponseWriter, r *http.Request, s
 
 // decideOne applies a decision to the dead letter that the path names.
 func (i *Intake) decideOne(decision jobs.Decision) action {
-	return i.onFlow(func(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	return i.onJobs(func(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 		letter, err := findDeadLetter(r, s)
 		if err != nil {
 			return err
@@ -97,7 +97,7 @@ func decide(w http.ResponseWriter, r *http.Request, s jobs.Service, decision job
 // decideMany applies a decision to one page of matching dead letters. A redriven job that fails again
 // keeps its sequence, so a caller that continues at next meets no job twice.
 func (i *Intake) decideMany(decision jobs.Decision) action {
-	return i.onFlow(func(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	return i.onJobs(func(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 		filter, explicit, err := deadLetterFilterOf(r.URL.Query())
 		if err != nil {
 			return err

@@ -10,39 +10,26 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobs"
-	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/queue"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
-
-// Flow is what the intake needs of a flow; *endpoint.Producer is one.
-type Flow interface {
-	SubmitBatch(ctx context.Context, entries []endpoint.Submission) []endpoint.Answer
-	Wait(ctx context.Context, ref queue.JobRef) (endpoint.Settled, error)
-	Lookup(ctx context.Context, messageID string) (queue.JobState, error)
-	ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error)
-	ReadJob(ctx context.Context, seq int64) (protocol.Job, error)
-	Redrive(ctx context.Context, ref queue.JobRef, audit string) error
-	Drop(ctx context.Context, ref queue.JobRef, audit string) error
-	ListOrphans(ctx context.Context, after int64, limit int) ([]queue.JobInfo, error)
-	AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error
-	ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error)
-}
 
 // Authorizer decides who a caller is and whether it may do what verb says; transport.Authenticator is one.
 type Authorizer interface {
 	AuthenticateSubmitter(ctx context.Context, token, verb string) (transport.Submitter, error)
 }
 
-// Options configure an Intake. Name, Flow and Authorizer are required.
+// Options configure an Intake. Name, Producer and Authorizer are required.
 type Options struct {
 	// Name is the flow's name, as it stands in the path.
-	Name       string
-	Flow       Flow
+	Name string
+	// Producer returns the flow's producer, or endpoint.ErrUnavailable while this process stands by.
+	Producer   func() (*endpoint.Producer, error)
 	Authorizer Authorizer
 	// Neighbours lets callers in without a token, where the flow trusts its namespace; nil: nobody.
 	Neighbours Neighbours
@@ -60,6 +47,13 @@ type Options struct {
 	Backup Backup
 	// Halted reports whether the flow has failed permanently, to explain a 503. It may be nil.
 	Halted func(context.Context) bool
+	// LacksMemory reports whether the queue is not loaded for lack of memory, to explain a 503. It may be nil.
+	LacksMemory func(context.Context) bool
+	// Report returns what the operator is told, for the status. If it is nil, the status has only what
+	// the producer knows.
+	Report func(context.Context) (flowstate.Flow, *protocolv1.FlowStats, error)
+	// Scheduler serves the flow's schedules; nil refuses to run them.
+	Scheduler Scheduler
 	// Volatile says that the queue does not survive a restart: 202 instead of 201.
 	Volatile bool
 	Log      logr.Logger
@@ -166,7 +160,7 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { i.serve(w, r, policy, rights, do) })
 	}
 	route("POST /v1/flows/{flow}/jobs", i.submit, transport.VerbCreate)
-	route("GET /v1/flows/{flow}/jobs/{id}", i.onFlow(i.lookUp), jobs.ToLookUp...)
+	route("GET /v1/flows/{flow}/jobs/{id}", i.onJobs(i.lookUp), jobs.ToLookUp...)
 	route("GET /v1/flows/{flow}/capabilities", i.onJobs(showCapabilities), jobs.ToGetCapabilities...)
 	route("GET /v1/flows/{flow}/jobs", i.onJobs(listJobs), jobs.ToList...)
 	route("GET /v1/flows/{flow}/status", i.onJobs(i.showStatus), jobs.ToList...)
@@ -187,16 +181,16 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 	route("GET /v1/flows/{flow}/batches/{batch}/results", i.onJobs(i.listBatchResults), jobs.ToReadResult...)
 	route("POST /v1/flows/{flow}/batches/{batch}/cancel", i.onJobs(i.cancelBatch), jobs.ToCancel...)
 	route("POST /v1/flows/{flow}/batches/{batch}/redrive", i.onJobs(i.redriveBatch), jobs.ToRedrive...)
-	route("GET /v1/flows/{flow}/dead-letters", i.onFlow(listDeadLetters), jobs.ToListDeadLetters...)
-	route("GET /v1/flows/{flow}/dead-letters/{sequence}", i.onFlow(showDeadLetter), jobs.ToListDeadLetters...)
-	route("GET /v1/flows/{flow}/dead-letters/{sequence}/payload", i.onFlow(i.readDeadLetterPayload), jobs.ToReadDeadLetter...)
+	route("GET /v1/flows/{flow}/dead-letters", i.onJobs(listDeadLetters), jobs.ToListDeadLetters...)
+	route("GET /v1/flows/{flow}/dead-letters/{sequence}", i.onJobs(showDeadLetter), jobs.ToListDeadLetters...)
+	route("GET /v1/flows/{flow}/dead-letters/{sequence}/payload", i.onJobs(i.readDeadLetterPayload), jobs.ToReadDeadLetter...)
 	route("POST /v1/flows/{flow}/dead-letters/redrive", i.decideMany(jobs.Redrive), jobs.ToRedrive...)
 	route("POST /v1/flows/{flow}/dead-letters/drop", i.decideMany(jobs.Drop), jobs.ToDrop...)
 	route("POST /v1/flows/{flow}/dead-letters/{sequence}/redrive", i.decideOne(jobs.Redrive), jobs.ToRedrive...)
 	route("DELETE /v1/flows/{flow}/dead-letters/{sequence}", i.decideOne(jobs.Drop), jobs.ToDrop...)
-	route("GET /v1/flows/{flow}/orphans", i.onFlow(listOrphans), jobs.ToListOrphans...)
-	route("POST /v1/flows/{flow}/orphans/{sequence}/accept", i.onFlow(acceptOrphan), jobs.ToAcceptOrphan...)
-	route("GET /v1/flows/{flow}/audit", i.onFlow(listAudit), jobs.ToListAudit...)
+	route("GET /v1/flows/{flow}/orphans", i.onJobs(listOrphans), jobs.ToListOrphans...)
+	route("POST /v1/flows/{flow}/orphans/{sequence}/accept", i.onJobs(acceptOrphan), jobs.ToAcceptOrphan...)
+	route("GET /v1/flows/{flow}/audit", i.onJobs(listAudit), jobs.ToListAudit...)
 	route("GET /v1/flows/{flow}/export", i.backupAction(i.exportQueue), transport.VerbExport)
 	route("POST /v1/flows/{flow}/import", i.backupAction(i.importQueue), transport.VerbImport)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { writeNoRoute(w, allowedMethods(mux, r)) })

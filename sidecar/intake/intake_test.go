@@ -39,6 +39,7 @@ func TestMain(m *testing.M) {
 type world struct {
 	t        testing.TB
 	producer *endpoint.Producer
+	queue    *faultyQueue
 	tokens   *transporttest.Tokens
 	options  intake.Options
 	server   *httptest.Server
@@ -50,9 +51,9 @@ func newWorld(t testing.TB, edit func(*endpoint.ProducerOptions, *intake.Options
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{t: t, tokens: &transporttest.Tokens{}}
+	w := &world{t: t, queue: newFaultyQueue(q), tokens: &transporttest.Tokens{}}
 	options := endpoint.ProducerOptions{
-		Config: delivery.DefaultControllerConfig(), Queue: q, Owner: "test", Log: logr.Discard(),
+		Config: delivery.DefaultControllerConfig(), Queue: w.queue, Owner: "test", Log: logr.Discard(),
 		Intake: delivery.SetIntake{Open: true, Dispatch: true}, Authenticator: w.tokens, CreditWait: 50 * time.Millisecond,
 		StopGrace: 20 * time.Millisecond, // the workers stop first, so their jobs would use all of it
 	}
@@ -64,7 +65,7 @@ func newWorld(t testing.TB, edit func(*endpoint.ProducerOptions, *intake.Options
 		edit(&options, &w.options)
 	}
 	w.producer = endpoint.NewProducer(options)
-	w.options.Flow = w.producer
+	w.options.Producer = serving(w.producer)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = w.producer.Run(ctx) })

@@ -20,44 +20,10 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// ProducerSource is an optional capability of a Flow that is not itself an *endpoint.Producer.
-// Without it, the routes that list, cancel and read jobs answer 501.
-type ProducerSource interface {
-	// Producer returns nil while this process stands by.
-	Producer() *endpoint.Producer
-}
-
-// producer returns the flow's producer, or why there is none.
-func (i *Intake) producer() (*endpoint.Producer, error) {
-	switch flow := i.options.Flow.(type) {
-	case *endpoint.Producer:
-		return flow, nil
-	case ProducerSource:
-		if producer := flow.Producer(); producer != nil {
-			return producer, nil
-		}
-		return nil, endpoint.ErrUnavailable
-	}
-	return nil, kindUnsupported.problem()
-}
-
 // operation handles a request with the job service of its caller.
 type operation func(http.ResponseWriter, *http.Request, jobs.Service) error
 
-// onFlow makes an action of an operation that every Flow supports, with or without a producer.
-func (i *Intake) onFlow(do operation) action {
-	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
-		return do(w, r, i.flowService(by))
-	}
-}
-
-// flowService returns a caller's service for the operations that every Flow supports.
-func (i *Intake) flowService(by jobs.Caller) jobs.Service {
-	producer, _ := i.producer()
-	return jobs.Service{Flow: adapt(i.options.Flow, producer), Caller: by, Log: i.options.Log}
-}
-
-// onJobs makes an action of an operation that needs the producer.
+// onJobs makes an action of an operation. It fails while there is no producer.
 func (i *Intake) onJobs(do operation) action {
 	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 		service, err := i.jobService(by)
@@ -70,8 +36,8 @@ func (i *Intake) onJobs(do operation) action {
 
 // jobService returns a caller's job service, or why there is no producer for one.
 func (i *Intake) jobService(by jobs.Caller) (jobs.Service, error) {
-	producer, err := i.producer()
-	return jobs.Service{Flow: producer, Producer: producer, Caller: by, Log: i.options.Log}, err
+	producer, err := i.options.Producer()
+	return jobs.Service{Producer: producer, Caller: by, Log: i.options.Log}, err
 }
 
 // onJob makes an action of an operation on the job that the path names.

@@ -3,6 +3,7 @@ package intake_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/url"
 	"strings"
 	"sync"
@@ -224,24 +225,16 @@ func TestVerbOfEachPath(t *testing.T) {
 	}
 }
 
-// failing is a flow whose decisions fail from the third on.
-type failing struct {
-	*endpoint.Producer
-	calls atomic.Int32
-}
-
-func (f *failing) Redrive(ctx context.Context, ref queue.JobRef, audit string) error {
-	if f.calls.Add(1) > 2 {
-		return endpoint.ErrUnavailable
-	}
-	return f.Producer.Redrive(ctx, ref, audit)
-}
-
 func TestManyDecisionsSayHowFarTheyCame(t *testing.T) {
 	g := newGraveyard(t, 4, nil)
 	g.healed.Store(true)
-	g.options.Flow = &failing{Producer: g.producer}
-	g.server.Config.Handler = intake.New(g.options).Handler()
+	var calls atomic.Int32
+	g.queue.inject(faults{beforeRedrive: func() error {
+		if calls.Add(1) > 2 {
+			return io.ErrUnexpectedEOF
+		}
+		return nil
+	}})
 	if got := g.send("POST", letters+"/redrive?all=true", ""); got.problem(t).Status != 503 || !strings.Contains(got.body, "2 were decided") {
 		t.Errorf("%d %s", got.status, got.body)
 	}

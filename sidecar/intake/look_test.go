@@ -10,7 +10,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -79,17 +78,9 @@ func TestDecisionAboutAReissuedSequenceIsRefused(t *testing.T) {
 	}
 }
 
-// regressed is a flow whose queue loses each job after storing it.
-type regressed struct{ intake.Flow }
-
-func (regressed) Wait(context.Context, queue.JobRef) (endpoint.Settled, error) {
-	return endpoint.Settled{}, endpoint.ErrNotFound
-}
-
 func TestWaiterForALostJobIsToldToRepeat(t *testing.T) {
 	w := newWorld(t, nil)
-	w.options.Flow = regressed{w.producer}
-	w.server.Config.Handler = intake.New(w.options).Handler()
+	w.queue.inject(faults{lost: true})
 	got := w.send("POST", jobs+"?wait=confirmed", "x", "Idempotency-Key", "k")
 	if got.status != http.StatusServiceUnavailable || !strings.Contains(got.body, "Repeat the request") {
 		t.Errorf("got %d %s", got.status, got.body)

@@ -3,6 +3,7 @@ package intake_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -23,7 +24,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
@@ -125,31 +125,18 @@ func (d *description) requireAll(t *testing.T) {
 	}
 }
 
-// bug is a flow of which nothing works.
-type bug struct{ intake.Flow }
-
-// bugInJobs is a bug that also offers the operations on jobs.
-type bugInJobs struct {
-	intake.Flow
-	intake.ProducerSource
-}
-
-// damaged is a flow whose payloads cannot be read.
-type damaged struct{ intake.Flow }
-
-func (damaged) ReadJob(context.Context, int64) (protocol.Job, error) {
-	return protocol.Job{}, &queue.DamagedError{}
-}
-
 // The handler answers what its description says, and all of it.
 func TestOpenAPIDescribesTheHandler(t *testing.T) {
 	d := loadDescription(t)
 	g := newGraveyard(t, 3, func(p *endpoint.ProducerOptions, _ *intake.Options) { p.OrphanAge = 1 })
 	g.server.Config.Handler = d.watch(t, g.server.Config.Handler)
+	fill := func(path, flow string) string {
+		return strings.NewReplacer("{flow}", flow, "{id}", "some", "{batch}", "some", "{sequence}", "1").Replace(path) + "?all=true"
+	}
 	requests := func(flow string) (list [][2]string) {
 		for _, path := range slices.Sorted(maps.Keys(d.document.Paths.Map())) {
 			for method := range d.document.Paths.Value(path).Operations() {
-				list = append(list, [2]string{method, strings.NewReplacer("{flow}", flow, "{id}", "some", "{batch}", "some", "{sequence}", "1").Replace(path) + "?all=true"})
+				list = append(list, [2]string{method, fill(path, flow)})
 			}
 		}
 		return list
@@ -172,27 +159,31 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 		}
 	}
 	broken := g.options
-	broken.Flow = bug{}
+	broken.Producer = func() (*endpoint.Producer, error) { panic("a bug") }
 	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
 	for _, r := range requests("orders") {
-		if got := g.send(r[0], r[1], "x", "Idempotency-Key", "k"); got.status != 500 && got.status != 409 && got.status != 501 && !strings.Contains(r[1], "jobs") {
-			// The body of a decision is no reason; without one it meets the bug.
-			if got := g.send(r[0], r[1], ""); got.status != 500 {
-				t.Errorf("%v: %d", r, got.status)
+		got := g.send(r[0], r[1], "x", "Idempotency-Key", "k")
+		needsProducer := !strings.Contains(r[1], "port?") && !strings.Contains(r[1], "/schedules/")
+		if needsProducer && got.status != 500 {
+			t.Errorf("%v: %d", r, got.status)
+		}
+	}
+	broken.Producer = func() (*endpoint.Producer, error) { return nil, errors.ErrUnsupported }
+	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
+	for path, item := range d.document.Paths.Map() {
+		for method, operation := range item.Operations() {
+			if operation.Responses.Status(501) != nil {
+				g.send(method, fill(path, "orders"), "x", "Idempotency-Key", "k")
 			}
 		}
 	}
-	broken.Flow = bugInJobs{}
-	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
-	for _, r := range requests("orders") {
-		g.send(r[0], r[1], "")
-	}
-	broken.Flow = damaged{g.producer}
-	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
+	g.server.Config.Handler = d.watch(t, intake.New(g.options).Handler())
+	g.queue.inject(faults{damaged: true})
 	g.send("GET", letters+"/1/payload", "")
 	if got := g.send("POST", letters+"/1/redrive", ""); got.status != 410 {
 		t.Errorf("redrive of a damaged job: %d %s", got.status, got.body)
 	}
+	g.queue.inject(faults{})
 	crowded := g.options
 	crowded.ReserveWait = func(int64) (func(), bool) { return nil, false }
 	g.server.Config.Handler = d.watch(t, intake.New(crowded).Handler())

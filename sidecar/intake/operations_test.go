@@ -26,7 +26,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/queue/memory"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/intake"
@@ -344,32 +343,30 @@ func TestClientKeepsBinaryOutputAndHandlerNotTold(t *testing.T) {
 	g.Expect(err).To(MatchError(client.ErrUnsupported))
 }
 
-// countingQueue counts the reads of a job by its id.
-type countingQueue struct {
-	*memory.Queue
-	reads atomic.Int32
-}
-
-func (q *countingQueue) Lookup(ctx context.Context, id string) (queue.JobState, bool, error) {
-	q.reads.Add(1)
-	return q.Queue.Lookup(ctx, id)
-}
-
-func (q *countingQueue) Inspect(ctx context.Context, id string) (queue.JobDetails, bool, error) {
-	q.reads.Add(1)
-	return q.Queue.Inspect(ctx, id)
-}
-
 func TestLookUpReadsTheQueueOnce(t *testing.T) {
-	q := &countingQueue{}
-	w := newWorld(t, func(p *endpoint.ProducerOptions, _ *intake.Options) { q.Queue, p.Queue = p.Queue.(*memory.Queue), q })
+	w := newWorld(t, nil)
 	w.send("POST", jobs, "x", "Idempotency-Key", "k")
-	for name, flow := range map[string]intake.Flow{"a producer": w.producer, "a user's Flow": struct{ intake.Flow }{w.producer}} {
-		w.options.Flow = flow
-		q.reads.Store(0)
-		play(t, intake.New(w.options).Handler(), step{"user:alice", "GET jobs/|alice|k", 200, `"state":"stored"`})
-		if reads := q.reads.Load(); reads != 1 {
-			t.Errorf("with %s, a look-up read the queue %d times", name, reads)
+	w.queue.reads.Store(0)
+	play(t, w.server.Config.Handler, step{"user:alice", "GET jobs/|alice|k", 200, `"state":"stored"`})
+	if reads := w.queue.reads.Load(); reads != 1 {
+		t.Errorf("a look-up read the queue %d times", reads)
+	}
+}
+
+func TestAStandbyAnswersEachJobOfABulkRequest(t *testing.T) {
+	w := newWorld(t, nil)
+	w.options.Producer = func() (*endpoint.Producer, error) { return nil, endpoint.ErrUnavailable }
+	events := []string{eventLine("1", "x"), "{}", eventLine("2", "x")}
+	for want, lacksMemory := range map[string]bool{"did not answer": false, "too little memory": true} {
+		w.options.LacksMemory = func(context.Context) bool { return lacksMemory }
+		w.server.Config.Handler = intake.New(w.options).Handler()
+		batch := w.send("POST", jobs, "["+strings.Join(events, ",")+"]", "Content-Type", "application/cloudevents-batch+json")
+		stream := w.send("POST", jobs, strings.Join(events, "\n"), "Content-Type", ndjson)
+		for status, got := range map[int]reply{207: batch, 200: stream} {
+			refusals := strings.Count(got.body, want)
+			if got.status != status || refusals != 2 || !strings.Contains(got.body, `"status":400`) {
+				t.Errorf("%d %s; want %d with a 400, and two refusals that say %q", got.status, got.body, status, want)
+			}
 		}
 	}
 }

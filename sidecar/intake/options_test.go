@@ -1,7 +1,6 @@
 package intake_test
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -20,19 +19,11 @@ import (
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
-// recording is a flow that keeps its submissions and stores none.
-type recording struct {
-	intake.Flow
-	got []endpoint.Submission
-}
-
-func (f *recording) SubmitBatch(_ context.Context, entries []endpoint.Submission) []endpoint.Answer {
-	f.got = append(f.got, entries...)
-	answers := make([]endpoint.Answer, len(entries))
-	for n := range answers {
-		answers[n].Err = endpoint.ErrUnavailable
-	}
-	return answers
+// firstJob returns the job with the sequence 1, which is empty if there is none, and its submitter.
+func (w *world) firstJob() (job protocol.Job, submitter string) {
+	job, _ = w.producer.ReadJob(w.t.Context(), 1)
+	details, _ := w.producer.Inspect(w.t.Context(), job.MessageID)
+	return job, details.Submitter
 }
 
 // form is one way to submit one job over HTTP.
@@ -68,17 +59,15 @@ func (f form) post(handler http.Handler, headers ...string) *httptest.ResponseRe
 }
 
 func TestEveryFormCarriesOptionsAndSubmitter(t *testing.T) {
-	w := newWorld(t, nil)
 	for name, f := range forms("") {
-		flow, options := &recording{Flow: w.producer}, w.options
-		options.Flow = flow
-		in := intake.New(options)
+		remote, local := newWorld(t, nil), newWorld(t, nil)
 		headers := []string{"Workpulling-Priority", "high", "Ce-Workpullingkey", "a%20b", "Ce-Workpullingattempt", "3"}
-		f.post(in.Handler(), headers...)
-		f.post(in.LocalHandler("pod"), headers...)
+		f.post(remote.server.Config.Handler, headers...)
+		f.post(intake.New(local.options).LocalHandler("pod"), headers...)
 		var got []string
-		for _, s := range flow.got {
-			got = append(got, fmt.Sprintf("%s, %s, %s", s.Submitter, protocol.PriorityOf(s.Job.Headers), protocol.KeyOf(s.Job.Headers)))
+		for _, w := range []*world{remote, local} {
+			job, submitter := w.firstJob()
+			got = append(got, fmt.Sprintf("%s, %s, %s", submitter, protocol.PriorityOf(job.Headers), protocol.KeyOf(job.Headers)))
 		}
 		if diff := cmp.Diff([]string{"alice, high, a b", "pod, high, a b"}, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
@@ -87,18 +76,17 @@ func TestEveryFormCarriesOptionsAndSubmitter(t *testing.T) {
 }
 
 func TestForwardedDeliveryKeepsItsKey(t *testing.T) {
-	w := newWorld(t, nil)
 	for header, want := range map[string]string{"M%C3%BCller%20AG": "Müller AG", "Müller AG": "Müller AG", "a%2520b": "a%20b", "5%": "5%", "a+b": "a+b"} {
 		for name, f := range forms("") {
-			flow, options := &recording{Flow: w.producer}, w.options
-			options.Flow = flow
-			answer := f.post(intake.New(options).Handler(),
+			w := newWorld(t, nil)
+			answer := f.post(w.server.Config.Handler,
 				"Workpulling-Key", header, "Workpulling-Job-Url", "http://127.0.0.1:1/secret", "Workpulling-Checkpoint-Bytes", "3",
 				"Workpulling-Max-Log-Bytes", "4096", "Workpulling-Worker-Token", "secret")
-			if len(flow.got) != 1 {
+			job, _ := w.firstJob()
+			if job.MessageID == "" {
 				t.Fatalf("%s with %q: %s", name, header, answer.Body)
 			}
-			if got := flow.got[0].Job.Headers; protocol.KeyOf(got) != want || got["workpulling-job-url"]+got["workpulling-worker-token"] != "" {
+			if got := job.Headers; protocol.KeyOf(got) != want || got["workpulling-job-url"]+got["workpulling-worker-token"] != "" {
 				t.Errorf("%s with %q has the headers %q, want the key %q and no job URL", name, header, got, want)
 			}
 		}
@@ -106,18 +94,17 @@ func TestForwardedDeliveryKeepsItsKey(t *testing.T) {
 }
 
 func TestOnlyAPlainBodyTakesItsTypeFromAHeader(t *testing.T) {
-	w := newWorld(t, nil)
 	for name, f := range forms("") {
-		flow, options := &recording{Flow: w.producer}, w.options
-		options.Flow = flow
-		answer := f.post(intake.New(options).Handler(), "Workpulling-Type", "s%C3%A9nd")
+		w := newWorld(t, nil)
+		answer := f.post(w.server.Config.Handler, "Workpulling-Type", "s%C3%A9nd")
+		job, _ := w.firstJob()
 		switch {
 		case name != "key":
-			if answer.Code != http.StatusBadRequest || len(flow.got) > 0 {
+			if answer.Code != http.StatusBadRequest || job.MessageID != "" {
 				t.Errorf("%s: %s", name, answer.Body)
 			}
-		case len(flow.got) != 1 || flow.got[0].Job.Headers["ce-type"] != "sénd" || flow.got[0].Job.MessageID != "|alice|k":
-			t.Errorf("submitted %+v: %s", flow.got, answer.Body)
+		case job.Headers["ce-type"] != "sénd" || job.MessageID != "|alice|k":
+			t.Errorf("submitted %+v: %s", job, answer.Body)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func listOrphans(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	if err != nil {
 		return err
 	}
-	orphans, err := s.Flow.ListOrphans(r.Context(), after, limit)
+	orphans, err := s.Producer.ListOrphans(r.Context(), after, limit)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func listAudit(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	if err != nil {
 		return err
 	}
-	lines, err := s.Flow.ListAudit(r.Context(), uint64(after), limit)
+	lines, err := s.Producer.ListAudit(r.Context(), uint64(after), limit)
 	if err != nil {
 		return err
 	}

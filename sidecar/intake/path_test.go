@@ -117,7 +117,7 @@ func startFlow(t *testing.T, dir string, authority *transporttest.Authority, pro
 	running.Go(func() { _ = producer.Run(ctx) })
 	running.Go(func() { _ = server.Serve(listener) })
 	f := &flow{queue: q, producer: producer, proxy: proxy}
-	f.intake = httptest.NewServer(intake.New(intake.Options{Name: "f", Flow: producer, Authorizer: tokens, Log: logr.Discard()}).Handler())
+	f.intake = httptest.NewServer(intake.New(intake.Options{Name: "f", Producer: serving(producer), Authorizer: tokens, Log: logr.Discard()}).Handler())
 	f.stop = sync.OnceFunc(func() {
 		cancel()
 		server.Stop()

@@ -1,7 +1,6 @@
 package intake_test
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -11,7 +10,6 @@ import (
 	"github.com/go-logr/logr/funcr"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
-	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -77,17 +75,10 @@ func TestWhatNobodyServesIsAProblemToo(t *testing.T) {
 	}
 }
 
-// broken is a flow whose look-ups meet a bug.
-type broken struct{ *endpoint.Producer }
-
-func (broken) Lookup(context.Context, string) (queue.JobState, error) {
-	panic("a bug that quotes secret-payload")
-}
-
 func TestABugIsAnsweredAndLoggedWithoutWhatItQuotes(t *testing.T) {
 	w := newWorld(t, nil)
 	logged := make(chan string, 10)
-	w.options.Flow = broken{w.producer}
+	w.options.Producer = func() (*endpoint.Producer, error) { panic("a bug that quotes secret-payload") }
 	w.options.Log = funcr.New(func(_, args string) { logged <- args }, funcr.Options{})
 	answered := make(chan int, 1)
 	w.options.OnAnswer = func(status int) { answered <- status }

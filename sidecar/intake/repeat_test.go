@@ -1,7 +1,6 @@
 package intake_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http/httptest"
@@ -124,20 +123,10 @@ func TestRepeatWithoutReceiptLeavesTheIDUnacknowledged(t *testing.T) {
 	w.until("the acknowledged receipt makes the id forgettable", accepted)
 }
 
-// blind is a flow whose queue cannot be read.
-type blind struct {
-	*endpoint.Producer
-	cause error
-}
-
-func (b blind) Lookup(context.Context, string) (queue.JobState, error) {
-	return queue.JobState{}, fmt.Errorf("%w: %w", endpoint.ErrUnavailable, b.cause)
-}
-
 // Where nobody can look, nobody says that nothing is stored.
 func TestUnreadableQueueLeavesTheOutcomeOpen(t *testing.T) {
 	w := newFullWorld(t)
-	w.options.Flow = blind{w.producer, io.ErrUnexpectedEOF}
+	w.queue.inject(faults{unreadable: io.ErrUnexpectedEOF})
 	request := httptest.NewRequestWithContext(t.Context(), "POST", jobs, strings.NewReader("x"))
 	request.Header.Set("Authorization", "Bearer user:alice")
 	request.Header.Set("Idempotency-Key", "1")
@@ -151,7 +140,7 @@ func TestUnreadableQueueLeavesTheOutcomeOpen(t *testing.T) {
 func TestUnreadableQueueGivesAReaderNoAdviceAboutStoring(t *testing.T) {
 	w := newFullWorld(t)
 	for want, cause := range map[string]error{"did not answer": io.ErrUnexpectedEOF, "halted": endpoint.ErrHalted, "memory": queue.ErrNoMemory} {
-		w.options.Flow = blind{w.producer, cause}
+		w.queue.inject(faults{unreadable: cause})
 		request := httptest.NewRequestWithContext(t.Context(), "GET", jobs+"/1", nil)
 		request.Header.Set("Authorization", "Bearer user:alice")
 		recorder := httptest.NewRecorder()

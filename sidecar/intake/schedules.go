@@ -14,15 +14,14 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// scheduler is an optional capability of a Flow, which the producer sidecar has.
-type scheduler interface {
+// Scheduler describes a flow's schedules, and runs one on request.
+type Scheduler interface {
 	Schedules() []jobjson.Schedule
 	RunSchedule(ctx context.Context, name, request string) (id string, err error)
 }
 
 func (i *Intake) runSchedule(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
-	flow, ok := i.options.Flow.(scheduler)
-	if !ok {
+	if i.options.Scheduler == nil {
 		return kindUnsupported.problem()
 	}
 	reason, err := reasonOf(w, r)
@@ -31,7 +30,7 @@ func (i *Intake) runSchedule(w http.ResponseWriter, r *http.Request, by jobs.Cal
 	}
 	extendDeadline(w, i.options.StoreTimeout)
 	name := r.PathValue("schedule")
-	id, err := flow.RunSchedule(r.Context(), name, cmp.Or(r.URL.Query().Get("request"), rand.Text()))
+	id, err := i.options.Scheduler.RunSchedule(r.Context(), name, cmp.Or(r.URL.Query().Get("request"), rand.Text()))
 	if errors.Is(err, endpoint.ErrNotFound) {
 		return kindNoSchedule.because(fmt.Sprintf("The flow has no schedule %.64q. %s", name, kindNoSchedule.Help))
 	} else if err != nil {

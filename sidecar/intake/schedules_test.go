@@ -11,8 +11,8 @@ import (
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
-// scheduled is a flow whose schedules answer as their names say.
-type scheduled struct{ intake.Flow }
+// scheduled is a scheduler whose schedules answer as their names say.
+type scheduled struct{}
 
 func (scheduled) Schedules() []jobjson.Schedule { return nil }
 
@@ -25,7 +25,7 @@ func (scheduled) RunSchedule(_ context.Context, name, request string) (string, e
 
 func (d *description) runSchedules(t *testing.T, g *graveyard) {
 	options := g.options
-	options.Flow = scheduled{}
+	options.Scheduler = scheduled{}
 	g.server.Config.Handler = d.watch(t, intake.New(options).Handler())
 	g.send("POST", "/v1/flows/orders/schedules/idle/run", "x", lateBody, "true")
 	for name, want := range map[string]int{"idle": 202, "wrong": 400, "absent": 404, "busy": 409, "bug": 500} {

@@ -41,13 +41,11 @@ type sender struct {
 	compareOnly bool
 	// replacedID is the id in headerReplaceJob.
 	replacedID string
-	// service has a producer only for replacements, comparisons, unique jobs and batches.
-	service jobs.Service
+	caller     jobs.Caller
 }
 
 func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err error) {
-	from.Target = i.options.Flow
-	from.service.Caller = by
+	from.caller = by
 	from.Replace, err = parseBool("the header "+headerReplace, r.Header.Values(headerReplace))
 	if err == nil {
 		from.compareOnly, err = parseBool("the header "+headerCompare, r.Header.Values(headerCompare))
@@ -68,7 +66,7 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 	if len(names) > 1 {
 		return from, malformed("the header %s is given more than once", headerBatch)
 	}
-	from.service, err = i.jobService(by)
+	service, err := i.jobService(by)
 	if err != nil || len(names) == 0 {
 		return from, err
 	}
@@ -76,7 +74,7 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 	if err := from.readResumption(r.Header); err != nil {
 		return from, err
 	}
-	return from, from.service.CheckBatch(r.Context(), from.Name)
+	return from, service.CheckBatch(r.Context(), from.Name)
 }
 
 func (from *sender) readReplacedJob(header http.Header) error {

@@ -18,13 +18,6 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// StatusReporter is an optional capability of a Flow. With it the status tells of callbacks and sources.
-type StatusReporter interface {
-	Sources() []*protocolv1.SourceStatus
-	// Callbacks returns how many outcomes wait for the callback, and why it fails if it does.
-	Callbacks() (pending int64, failure string)
-}
-
 // statusJobs is about how many running jobs a status names.
 const statusJobs = 1000
 
@@ -83,8 +76,8 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		view.SuspendDispatch = new(i.options.DispatchSuspended())
 		view.IntakeClosed = !stats.Intake.Open
 	}
-	if host, ok := i.options.Flow.(scheduler); ok {
-		view.Schedules = host.Schedules()
+	if i.options.Scheduler != nil {
+		view.Schedules = i.options.Scheduler.Schedules()
 	}
 	if i.options.LoweredLimits != nil {
 		view.LoweredLimits = i.options.LoweredLimits()
@@ -107,21 +100,16 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	return nil
 }
 
-// report returns the report that the operator gets too, or as much of it as the Flow can give.
+// report returns the report that the operator gets too, or else the producer's part of it.
 func (i *Intake) report(ctx context.Context, stats endpoint.ProducerStats) (flowstate.Flow, *protocolv1.FlowStats, error) {
-	if host, ok := i.options.Flow.(flowreport.Reporter); ok {
-		flow, report, err := host.Report(ctx)
-		if report.GetState() == runtimeconfig.StateStandby { // it has just lost the queue
-			err = endpoint.ErrUnavailable
-		}
-		return flow, report, err
+	if i.options.Report == nil {
+		return flowstate.Flow{Name: i.options.Name}, jobs.Report(stats), nil
 	}
-	report := jobs.Report(stats)
-	if reporter, ok := i.options.Flow.(StatusReporter); ok {
-		report.Sources = reporter.Sources()
-		report.PendingCallbacks, report.CallbackMessage = reporter.Callbacks()
+	flow, report, err := i.options.Report(ctx)
+	if report.GetState() == runtimeconfig.StateStandby { // it has just lost the queue
+		err = endpoint.ErrUnavailable
 	}
-	return flowstate.Flow{Name: i.options.Name}, report, nil
+	return flow, report, err
 }
 
 func workerViewOf(w delivery.WorkerActivity) jobjson.Worker {

@@ -338,7 +338,7 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 			a.Acknowledge() // the submitter may disconnect during the wait
 			flush()
 			waiting, cancel := context.WithDeadline(ctx, line.waitUntil)
-			s.intake.await(waiting, s.from.service.Caller, &a)
+			s.intake.await(waiting, s.from.caller, &a)
 			cancel()
 		}
 		one := lineOutcome{Line: line.number, outcome: s.intake.outcome(&a)}

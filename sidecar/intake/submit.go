@@ -1,10 +1,12 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -68,14 +70,14 @@ func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind strin
 		return nil, err
 	}
 	defer release()
-	jobs, err := decodeJobs(r.Header, kind, from.service.Caller.Owner(), body)
+	jobs, err := decodeJobs(r.Header, kind, from.caller.Owner(), body)
 	if err != nil {
 		return nil, err
 	}
 	if from.replacedID != "" {
 		jobs[0] = jobs[0].withID(from.replacedID)
 	} else if from.FinalStep {
-		jobs[0] = jobs[0].withID(waits.FinalStepPrefix + batches.ID(from.service.Caller.Owner(), from.Name))
+		jobs[0] = jobs[0].withID(waits.FinalStepPrefix + batches.ID(from.caller.Owner(), from.Name))
 	}
 	extendDeadline(w, wait+i.options.StoreTimeout)
 	spans := i.startSpans(r.Context(), r.Header, jobs)
@@ -132,15 +134,35 @@ func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answe
 			answers[n].Err = i.payloadTooLarge(limit)
 		}
 	}
-	if from.compareOnly {
-		from.service.Compare(ctx, answers)
-	} else {
-		from.service.Submit(ctx, from.Request, answers)
+	// A stream can outlive a producer, so each group asks for it again.
+	switch service, err := i.jobService(from.caller); {
+	case err != nil:
+		for n := range answers {
+			answers[n].Err = cmp.Or(answers[n].Err, err)
+		}
+	case from.compareOnly:
+		service.Compare(ctx, answers)
+	default:
+		service.Submit(ctx, from.Request, answers)
 	}
+	i.explainUnavailable(ctx, answers)
 	for n := range answers { // they outlive the memory that is reserved for the payloads
 		answers[n].Job = protocol.Job{MessageID: answers[n].Job.MessageID}
 	}
 	return answers
+}
+
+// explainUnavailable adds the cause to the answers if the queue is not loaded for lack of memory.
+func (i *Intake) explainUnavailable(ctx context.Context, answers []answer) {
+	unavailable := func(a answer) bool { return errors.Is(a.Err, endpoint.ErrUnavailable) }
+	if i.options.LacksMemory == nil || !slices.ContainsFunc(answers, unavailable) || !i.options.LacksMemory(ctx) {
+		return
+	}
+	for n := range answers {
+		if unavailable(answers[n]) {
+			answers[n].Err = errors.Join(answers[n].Err, queue.ErrNoMemory)
+		}
+	}
 }
 
 // acknowledge releases the receipts, so that the queue may eventually forget the ids of the jobs.
@@ -169,7 +191,11 @@ func (i *Intake) awaitAll(ctx context.Context, by jobs.Caller, wait time.Duratio
 // await waits until a job finishes or ctx ends.
 func (i *Intake) await(ctx context.Context, by jobs.Caller, a *answer) {
 	ref := queue.JobRef{MessageID: a.Stored.MessageID, StoreSeq: a.Stored.StoreSeq}
-	settled, err := i.options.Flow.Wait(ctx, ref)
+	var settled endpoint.Settled
+	service, err := i.jobService(by)
+	if err == nil {
+		settled, err = service.Producer.Wait(ctx, ref)
+	}
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
 		a.State = ""
@@ -185,7 +211,7 @@ func (i *Intake) await(ctx context.Context, by jobs.Caller, a *answer) {
 	case settled.DeadLettered:
 		a.State = queue.StatusDeadLettered
 		if a.Stored.Verdict != protocol.StoredNew { // the job may be another account's
-			settled.Reason = i.flowService(by).DeadLetterReason(context.WithoutCancel(ctx), ref, settled.Reason)
+			settled.Reason = service.DeadLetterReason(context.WithoutCancel(ctx), ref, settled.Reason)
 		}
 		a.Err = kindDeadLettered.because("It is kept as a dead letter until a person re-drives or drops it: "+settled.Reason).about(a.Job.MessageID, a.Stored.StoreSeq)
 	default:
@@ -261,7 +287,7 @@ func (i *Intake) plainOutcome(a *answer) outcome {
 		out.Sequence, out.New = a.Stored.StoreSeq, a.Stored.Verdict == protocol.StoredNew
 	}
 	if a.State == queue.StatusConfirmed {
-		if producer, err := i.producer(); err == nil && producer.KeepsResults() {
+		if producer, err := i.options.Producer(); err == nil && producer.KeepsResults() {
 			out.Result = i.location(a.Job.MessageID) + "/result"
 		}
 	}

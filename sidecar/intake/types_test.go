@@ -100,9 +100,6 @@ func TestDeadLettersAreSelectedByType(t *testing.T) {
 		{"admin", "POST dead-letters/drop?type=mail&all=true", 400, ""},
 		{"admin", "POST dead-letters/drop?all=false", 400, ""},
 	}...)
-	own := w.options
-	own.Flow = struct{ intake.Flow }{w.producer}
-	play(t, intake.New(own).Handler(), step{"admin", "GET dead-letters", 200, "broken"}, step{"admin", "POST dead-letters/drop?type=dev.workpulling.job", 501, ""})
 
 	flow := serveSocket(t, asUser("admin", h))
 	g.Expect(flow.DeadLetterBreakdowns(ctx, client.DeadLetterFilter{})).To(ConsistOf(

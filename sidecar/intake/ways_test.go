@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -150,36 +151,28 @@ func TestReplaceInGoRefusesARepeatThatItCannotAcknowledge(t *testing.T) {
 	g.Expect(err).NotTo(HaveOccurred())
 	defer receipt.Acknowledge()
 	w.producer.SetIntake(delivery.SetIntake{Dispatch: true})
-	service := jobservice.Service{Flow: w.producer, Producer: w.producer}
+	service := jobservice.Service{Producer: w.producer}
 	g.Expect(service.Replace(t.Context(), job)).Error().To(HaveField("Problem", jobservice.Suspended))
 }
 
-// busyOnce is a flow that has no credit for its first submission, and calls meanwhile instead.
-type busyOnce struct {
-	intake.Flow
-	meanwhile func()
-}
-
-func (f *busyOnce) Producer() *endpoint.Producer { return f.Flow.(*endpoint.Producer) }
-
-func (f *busyOnce) SubmitBatch(ctx context.Context, entries []endpoint.Submission) []endpoint.Answer {
-	if f.meanwhile == nil {
-		return f.Flow.SubmitBatch(ctx, entries)
-	}
-	f.meanwhile()
-	f.meanwhile = nil
-	return []endpoint.Answer{{Err: &endpoint.NoCreditError{}}}
-}
-
 func TestALineThatWaitsForCreditReplacesAJobThatChangesMeanwhile(t *testing.T) {
-	w := newWorld(t, nil)
+	w := newWorld(t, func(p *endpoint.ProducerOptions, _ *intake.Options) { p.Config.BacklogJobs = 1 })
 	play(t, w.server.Config.Handler, step{"user:alice", "POST jobs Content-Type:application/x-ndjson " + fmt.Sprintf(textEvent, "1", "old"), 200, `"new":true`})
-	w.options.Flow = &busyOnce{w.producer, func() {
+	const secondTry = 3 // the request asks for the producer once before its first try
+	var calls atomic.Int32
+	w.options.Producer = func() (*endpoint.Producer, error) {
+		if calls.Add(1) != secondTry {
+			return w.producer, nil
+		}
 		w.work(func(context.Context, protocol.Delivery) endpoint.Result {
 			return endpoint.Result{Outcome: protocol.Rejected}
 		})
 		NewWithT(t).Expect(w.producer.Wait(t.Context(), queue.JobRef{MessageID: "s|1", StoreSeq: 1})).To(HaveField("DeadLettered", true))
-	}}
+		return w.producer, nil
+	}
 	request := "POST jobs Content-Type:application/x-ndjson Workpulling-Replace:true " + fmt.Sprintf(textEvent, "1", "new")
 	play(t, intake.New(w.options).Handler(), step{"user:alice", request, 200, `"new":true`})
+	if calls.Load() < secondTry {
+		t.Error("the line did not wait for credit")
+	}
 }

@@ -100,7 +100,8 @@ func startInBubble(t *testing.T, q *refusingQueue, shared bool) *bubbleProducer 
 	m.init(fencing.CandidateConfig{Random: func() float64 { return 0.5 }})
 	p.sidecar = &sidecar{member: m}
 	p.handler = intake.New(intake.Options{
-		Name: "f", Flow: flow{m}, Authorizer: &transporttest.Tokens{}, Log: log, Relay: intake.NewRelay(m.route, "", &http.Transport{}),
+		Name: "f", Producer: m.activeProducer, LacksMemory: m.loadLacksMemory, Report: m.flowReport,
+		Authorizer: &transporttest.Tokens{}, Log: log, Relay: intake.NewRelay(m.route, "", &http.Transport{}),
 	}).Handler()
 	var running sync.WaitGroup
 	running.Go(func() { _ = m.run(t.Context()) })

@@ -257,12 +257,15 @@ func (s *sidecar) openIntake(
 		s.relay = intake.NewRelay(s.member.route, s.TokenFile, &http.Transport{TLSClientConfig: transport.ClientTLS(s.CAFile, s.host())})
 	}
 	s.intake = intake.New(intake.Options{
-		Name: document.Flow, Flow: flow{s.member}, Authorizer: authorizer, Neighbours: s.neighbours(), Relay: s.relay,
+		Name: document.Flow, Producer: s.member.activeProducer, Authorizer: authorizer, Neighbours: s.neighbours(), Relay: s.relay,
 		MaxPayload:     func() int { return maxPayload(s.document.Load().Value) },
 		PayloadLowered: func() string { return s.lowered.Load().payload },
 		LoweredLimits:  func() []string { return s.lowered.Load().list() },
 		Backup:         queueBackup{s},
 		Halted:         s.member.halted,
+		LacksMemory:    s.member.loadLacksMemory,
+		Report:         s.member.flowReport,
+		Scheduler:      s.member,
 		Volatile:       document.QueueType == queueMemory,
 		Log:            s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
 

@@ -17,11 +17,11 @@ func (m *member) schedules() *schedules.Runner {
 }
 
 // Schedules describes the flow's schedules for the intake's status.
-func (f flow) Schedules() []jobjson.Schedule { return f.member.schedules().Report().Schedules }
+func (m *member) Schedules() []jobjson.Schedule { return m.schedules().Report().Schedules }
 
 // RunSchedule is schedules.Runner.RunNow for the intake.
-func (f flow) RunSchedule(ctx context.Context, name, request string) (string, error) {
-	if runner := f.member.schedules(); runner != nil {
+func (m *member) RunSchedule(ctx context.Context, name, request string) (string, error) {
+	if runner := m.schedules(); runner != nil {
 		return runner.RunNow(ctx, name, request)
 	}
 	return "", endpoint.ErrUnavailable

@@ -79,7 +79,8 @@ func Start(t *testing.T) *Flow {
 	f.ctx = ctx
 	f.running.Go(func() { _ = producer.Run(ctx) })
 	f.running.Go(func() { _ = server.Serve(listener) })
-	f.intake = httptest.NewServer(intake.New(intake.Options{Name: Name, Flow: producer, Authorizer: tokens, Log: logr.Discard()}).Handler())
+	active := func() (*endpoint.Producer, error) { return producer, nil }
+	f.intake = httptest.NewServer(intake.New(intake.Options{Name: Name, Producer: active, Authorizer: tokens, Log: logr.Discard()}).Handler())
 	t.Cleanup(func() {
 		cancel()
 		server.Stop()

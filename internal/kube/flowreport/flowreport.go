@@ -3,17 +3,9 @@
 package flowreport
 
 import (
-	"context"
-
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/runtime/jobjson"
-	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
-
-// Reporter is the host of a producer, which adds what it knows to jobs.Report.
-type Reporter interface {
-	Report(ctx context.Context) (flowstate.Flow, *protocolv1.FlowStats, error)
-}
 
 // Status is the flow at one moment. It is made from memory, without a read of the queue.
 type Status struct {
