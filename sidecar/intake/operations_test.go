@@ -93,6 +93,7 @@ func newAPIs(t *testing.T, throughStandby bool) *apis {
 		peer, a.root = serveGRPC(t, standbyOf(relayed).Register)
 	}
 	a.grpc = jobservice.Dial(peer, jobservice.RetryLimits{})
+	t.Cleanup(a.grpc.Close)
 	return a
 }
 
@@ -117,6 +118,7 @@ func serveGRPC(t *testing.T, register func(grpc.ServiceRegistrar)) (transport.Pe
 	root, err := workpulling.Dial(workpulling.Flow{Address: peer.Address, ServerName: "flow"},
 		workpulling.ClientOptions{Identity: workpulling.Identity{CAFile: authority.CAFile(), Token: peer.Token}})
 	g.Expect(err).NotTo(HaveOccurred())
+	t.Cleanup(func() { _ = root.Close() })
 	return peer, root
 }
 
