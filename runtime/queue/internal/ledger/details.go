@@ -9,7 +9,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Details are the parts of an entry that the first release does not know. Entries share them, so
+// Details are the optional parts of an entry. Entries share them, so
 // they are replaced and never changed.
 type Details struct {
 	Schedule        protocol.Schedule
