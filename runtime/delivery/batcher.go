@@ -44,16 +44,10 @@ type writeBatcher struct {
 	// written. Otherwise a steady flow of them could fail every batch.
 	checkpointsFull bool
 
-	settlement settlementState
-	turn       bool // a handshake went last while the two kinds are written apart
-	storeTurn  bool // a store went last while stores and accepts alternate
+	settlement    settlementState
+	handshakeTurn bool // a handshake went last while the two kinds are written apart
+	storeTurn     bool // a store went last while stores and accepts alternate
 }
-
-// maxBatchBytes bounds the payloads and headers of one batch; one store always fits.
-const maxBatchBytes = 16 << 20
-
-// maxSettleBytes likewise bounds the results, checkpoints and history of one batch.
-const maxSettleBytes = 8 << 20
 
 // acceptDelay is how long accepts wait for a batch that other operations need anyway. A crash in
 // that time leaves their ids remembered for longer, and loses nothing.
@@ -86,11 +80,6 @@ func (w *writeBatcher) queueParts(j *job) {
 	}
 }
 
-// limit returns the largest size of the next batch.
-func (w *writeBatcher) limit() operationSize {
-	return w.size.within(operationSize{rows: w.cfg.MaxBatch, bytes: maxBatchBytes})
-}
-
 func (w *writeBatcher) busy() bool { return w.op != 0 }
 
 // repeating reports whether a handshake batch has failed and not been written since.
@@ -99,31 +88,26 @@ func (w *writeBatcher) repeating() bool { return w.again != nil }
 // err returns the latest error of the writes that are failing, or nil. A full queue is not one.
 func (w *writeBatcher) err() error { return cmp.Or(w.handshakeErr, w.settlement.err) }
 
-// defersAccepts reports whether the next batch would hold only a few accepts and should wait. Nobody
-// waits for an accept, but its commit would hold up the next store.
-func (w *writeBatcher) defersAccepts(now Now) bool {
+// onlyFewAccepts reports whether the next batch would hold nothing but a few accepts. Nobody waits
+// for an accept, but its commit would hold up the next store.
+func (w *writeBatcher) onlyFewAccepts() bool {
 	accepts := w.accepts.Len()
 	fewAccepts := accepts > 0 && 2*accepts <= w.cfg.MaxBatch
 	othersWait := w.stores.Len()+w.settles.Len() > 0
 	retrying := w.repeating() || !w.settlement.healthy()
-	if !fewAccepts || othersWait || retrying {
-		return false
-	}
+	return fewAccepts && !othersWait && !retrying
+}
+
+// beginAcceptDelay starts the wait of the queued accepts, unless it has begun.
+func (w *writeBatcher) beginAcceptDelay(now Now) {
 	if !w.acceptsWait {
 		w.acceptsWait = true
 		w.timers.set(w.acceptTimer, now+acceptDelay)
 	}
-	return w.acceptTimer.armed()
 }
 
-// next takes the operations for the next batch, which may be empty. The caller must send it.
-func (w *writeBatcher) next() batch {
-	b := w.choose()
-	if b.empty() && w.settlementsGone() {
-		b = w.choose()
-	}
-	return b
-}
+// delaysAccepts reports whether that wait is still under way.
+func (w *writeBatcher) delaysAccepts() bool { return w.acceptTimer.armed() }
 
 // send asks the host to write a batch.
 func (w *writeBatcher) send(b batch) {
@@ -137,11 +121,14 @@ func (w *writeBatcher) send(b batch) {
 }
 
 // answered returns the batch that a result belongs to, or false if that is not in flight.
-func (w *writeBatcher) answered(op OpID) (b batch, ok bool) {
-	if ok = w.finishOp(&w.op, op); ok {
-		b, w.sent = w.sent, batch{}
+func (w *writeBatcher) answered(op OpID) (batch, bool) {
+	inFlight := w.finishOp(&w.op, op)
+	if !inFlight {
+		return batch{}, false
 	}
-	return b, ok
+	b := w.sent
+	w.sent = batch{}
+	return b, true
 }
 
 // firstCursor returns the cursor at the first try of b's stores. The jobs above it are theirs.
@@ -181,17 +168,21 @@ func (w *writeBatcher) failed(now Now, b batch, err error) writeFailure {
 	for _, op := range b.settles {
 		op.job.returnCancelAudit()
 	}
-	refused := len(b.stores) == 0 && errors.Is(err, queue.ErrFull) && w.refuseCheckpoints(b)
+	full := errors.Is(err, queue.ErrFull)
+	if full && len(b.stores) == 0 {
+		refused := w.refuseCheckpoints(b)
+		if refused && !b.probe && !b.lone { // the rest may fit, so it follows at once
+			w.putBack(b.settles)
+			w.accepts.Prepend(b.accepts)
+			return writeFailure{}
+		}
+	}
 	switch {
-	case refused && !b.probe && !b.lone: // the rest may fit, so it follows at once
-		w.putBack(b.settles)
-		w.accepts.Prepend(b.accepts)
-		return writeFailure{}
 	case b.empty():
 		return writeFailure{}
 	case !b.handshake():
 		return writeFailure{isolated: w.settlementsFailed(now, b, err)}
-	case len(b.stores) > 0 && w.again == nil && errors.Is(err, queue.ErrFull):
+	case full && len(b.stores) > 0 && !w.repeating():
 		w.noteFull(now, b, err)
 		return writeFailure{refused: b.stores}
 	}
@@ -240,7 +231,8 @@ func (w *writeBatcher) endSession() {
 func (w *writeBatcher) filterSettlements(keep func(settleOp) bool) {
 	for _, ops := range []*container.Deque[settleOp]{&w.settles, &w.settlement.lone} {
 		for range ops.Len() {
-			if op := ops.Pop(); keep(op) {
+			op := ops.Pop()
+			if keep(op) {
 				ops.Push(op)
 			} else {
 				w.discard(op.job)
@@ -256,121 +248,4 @@ func (w *writeBatcher) putBack(ops []settleOp) {
 		op.renew()
 	}
 	w.settles.Prepend(ops)
-}
-
-func (w *writeBatcher) choose() batch {
-	switch {
-	case w.again != nil:
-		if !w.retryAt.armed() {
-			return w.again.head(w.limit())
-		}
-	case w.settlement.healthy() && w.full != nil:
-		return w.gatherApart()
-	case w.settlement.healthy():
-		return w.gather(true)
-	case !w.turn || !w.settlement.due():
-		if b := w.gather(false); !b.empty() {
-			w.turn = true
-			return b
-		}
-	}
-	w.turn = false
-	if b := w.nextSettlements(); !b.empty() || w.repeating() {
-		return b
-	}
-	return w.gather(false) // the settlements whose turn it was have all become unnecessary
-}
-
-// gather takes the next operations off the queues. Handshake operations go first, but leave a
-// quarter of the batch to settlements that wait (B-230).
-func (w *writeBatcher) gather(settles bool) batch {
-	limit := w.limit().rows
-	room := limit
-	if settles && w.settles.Len() > 0 {
-		room -= min(w.settles.Len(), max(1, limit/4))
-		if limit == 1 { // a batch of one has no quarters, so the kinds alternate
-			if w.turn = !w.turn; w.turn {
-				room = 1
-			}
-		}
-	}
-	var b batch
-	w.takeHandshake(&b, room)
-	if settles {
-		b.settles = w.takeSettles(limit - len(b.stores) - len(b.accepts))
-	}
-	if room == 0 && b.empty() { // the settlements whose turn it was have all become unnecessary
-		w.takeHandshake(&b, limit)
-	}
-	return b
-}
-
-func (w *writeBatcher) takeHandshake(b *batch, room int) {
-	// Half each when both wait, so that accepts do not pile up behind stores.
-	stores := min(w.stores.Len(), max(room-w.accepts.Len(), room/2))
-	if room == 1 && w.stores.Len() > 0 && w.accepts.Len() > 0 {
-		if w.storeTurn = !w.storeTurn; w.storeTurn {
-			stores = 1
-		}
-	}
-	if w.full != nil && w.stores.Len() > 0 && w.accepts.Len() > 0 { // a job without room must not hold up an accept
-		if w.storeTurn = !w.storeTurn; w.storeTurn {
-			w.takeStores(b, room)
-			return
-		}
-		stores = 0
-	}
-	w.takeStores(b, stores)
-	w.takeAccepts(b, room-len(b.stores))
-}
-
-func (w *writeBatcher) takeStores(b *batch, room int) {
-	stores := min(w.stores.Len(), room)
-	if stores > 0 {
-		b.stores = make([]*handshake, 0, stores)
-	}
-	limit := w.limit().bytes
-	for bytes := 0; stores > 0; stores-- {
-		bytes += w.stores.Front().jobBytes()
-		if bytes > limit && len(b.stores) > 0 {
-			break
-		}
-		b.stores = append(b.stores, w.stores.Pop())
-	}
-}
-
-func (w *writeBatcher) takeAccepts(b *batch, room int) {
-	accepts := min(w.accepts.Len(), room)
-	if accepts > 0 {
-		b.accepts = make([]queue.JobRef, 0, accepts)
-	}
-	for range accepts {
-		b.accepts = append(b.accepts, w.accepts.Pop())
-	}
-	if w.accepts.Len() == 0 {
-		w.acceptsWait = false
-		w.timers.stop(w.acceptTimer)
-	}
-}
-
-func (w *writeBatcher) takeSettles(room int) []settleOp {
-	n := min(room, w.settles.Len())
-	if n <= 0 {
-		return nil
-	}
-	ops := make([]settleOp, 0, n)
-	limit := min(w.limit().bytes, maxSettleBytes)
-	for bytes := 0; w.settles.Len() > 0 && len(ops) < n; w.settles.Pop() {
-		op := w.settles.Front()
-		if !op.current() {
-			continue
-		}
-		if u := op.job.unwritten; u != nil {
-			if bytes += u.bytes + u.historyBytes; bytes > limit && len(ops) > 0 {
-				break
-			}
-		}
-		ops = append(ops, op)
-	}
-	return ops
 }

@@ -54,8 +54,8 @@ func TestABatchOfOneSkipsAnUnnecessarySettlement(t *testing.T) {
 	writes := w.ctl.writes
 	writes.settles.Push(settleOp{job: new(job)})
 	writes.queueAccept(queue.JobRef{MessageID: "a", StoreSeq: 1})
-	writes.turn = true
-	w.equal("accepts", len(writes.gather(true).accepts), 1)
+	writes.handshakeTurn = true
+	w.equal("accepts", len(writes.gather().accepts), 1)
 }
 
 func TestOneBatchInFlightAndTheNextGathers(t *testing.T) {
@@ -633,7 +633,7 @@ func TestHandshakeTakesTheTurnOfAnUnnecessarySettlement(t *testing.T) {
 	w := newWorld(t, nil)
 	writes, ref := w.ctl.writes, queue.JobRef{MessageID: "1", StoreSeq: 1}
 	writes.settlement.lone.Push(settleOp{job: &job{}}) // the counters of a job that has ended since
-	writes.turn = true
+	writes.handshakeTurn = true
 	writes.queueAccept(ref)
 	w.same("accepts", writes.next().accepts, []queue.JobRef{ref})
 

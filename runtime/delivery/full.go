@@ -11,7 +11,8 @@ import (
 // written, so no repeat or reload is needed. Its stores are dropped; the rest is queued again, and
 // is written apart from stores until the queue has room.
 func (w *writeBatcher) noteFull(now Now, b batch, err error) {
-	w.full, w.fullAt = err, now
+	w.full = err
+	w.fullAt = now
 	w.putBack(b.settles)
 	w.accepts.Prepend(b.accepts)
 }
@@ -25,21 +26,3 @@ func (w *writeBatcher) noteRoom(results []queue.StoreResult) {
 }
 
 func (w *writeBatcher) clearFull() { w.full = nil }
-
-// gatherApart is gather for a full queue. Stores alternate with the other operations, so that a job
-// without room holds up nothing else.
-func (w *writeBatcher) gatherApart() batch {
-	for range 2 {
-		var b batch
-		if w.turn = !w.turn; w.turn {
-			w.takeStores(&b, w.limit().rows)
-		} else {
-			w.takeAccepts(&b, (w.limit().rows+1)/2)
-			b.settles = w.takeSettles(w.limit().rows - len(b.accepts))
-		}
-		if !b.empty() {
-			return b
-		}
-	}
-	return batch{}
-}

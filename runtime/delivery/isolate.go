@@ -105,18 +105,18 @@ func (w *writeBatcher) stopFailing() {
 	w.timers.stop(s.retryAt)
 }
 
-// settlementsGone ends a streak of failures when nothing is left to write: a reload may find that
-// what failed was written after all. Otherwise credit would be withheld forever.
+// settlementsGone reports whether settlements count as failing although none is left to write: a
+// reload may find that what failed was written after all.
 func (w *writeBatcher) settlementsGone() bool {
-	s := &w.settlement
-	if !s.failing || w.settles.Len()+len(s.segments) > 0 {
-		return false
-	}
+	return w.settlement.failing && w.settles.Len()+len(w.settlement.segments) == 0
+}
+
+// forgetFailures ends a streak of failures that no write can end. Otherwise credit would be withheld forever.
+func (w *writeBatcher) forgetFailures() {
 	w.stopFailing()
-	if s.lone.Len() == 0 { // the error stays visible while a row is isolated
-		s.err = nil
+	if w.settlement.lone.Len() == 0 { // the error stays visible while a row is isolated
+		w.settlement.err = nil
 	}
-	return true
 }
 
 // settlementsFailed schedules the retry of a batch of settlements. If that isolates the end of a

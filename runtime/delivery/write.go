@@ -13,8 +13,15 @@ import (
 // write sends the next batch if none is in flight and there is something to write. A host
 // closes the intake before it stops, so accepts do not wait then.
 func (c *Controller) write() {
-	if c.writes.busy() || c.intake.open && !c.members.due() && c.writes.defersAccepts(c.now) {
+	if c.writes.busy() {
 		return
+	}
+	acceptsMayWait := c.intake.open && !c.members.due() && c.writes.onlyFewAccepts()
+	if acceptsMayWait {
+		c.writes.beginAcceptDelay(c.now)
+		if c.writes.delaysAccepts() {
+			return
+		}
 	}
 	b := c.writes.next()
 	if b.empty() && !c.members.due() {
