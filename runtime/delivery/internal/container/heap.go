@@ -1,5 +1,10 @@
 package container
 
+import (
+	"container/heap"
+	"slices"
+)
+
 // Heap is a binary min-heap whose items know their own index, so that any of them can leave or move
 // in O(log n).
 type Heap[T any] struct {
@@ -34,70 +39,38 @@ func (h *Heap[T]) Second() int {
 }
 
 // Push adds an item.
-func (h *Heap[T]) Push(item T) {
-	h.items = append(h.items, item)
-	h.up(len(h.items) - 1)
-}
+func (h *Heap[T]) Push(item T) { heap.Push((*heapAdapter[T])(h), item) }
 
 // Pop removes the least item; the heap must not be empty.
-func (h *Heap[T]) Pop() T {
-	item := h.items[0]
-	h.Remove(0)
-	return item
-}
+func (h *Heap[T]) Pop() T { return heap.Pop((*heapAdapter[T])(h)).(T) }
 
 // Remove takes out the item at index i.
-func (h *Heap[T]) Remove(i int) {
-	last := len(h.items) - 1
-	item := h.items[i]
-	h.items[i] = h.items[last]
-	var zero T
-	h.items[last] = zero
-	h.items = h.items[:last]
-	if i < last {
-		h.Fix(i)
-	}
-	h.moved(item, -1)
-}
+func (h *Heap[T]) Remove(i int) { heap.Remove((*heapAdapter[T])(h), i) }
 
 // Fix restores the order after the key of item i changed.
-func (h *Heap[T]) Fix(i int) {
-	if !h.down(i) {
-		h.up(i)
-	}
+func (h *Heap[T]) Fix(i int) { heap.Fix((*heapAdapter[T])(h), i) }
+
+// heapAdapter is a Heap as a heap.Interface.
+type heapAdapter[T any] Heap[T]
+
+func (h *heapAdapter[T]) Len() int           { return len(h.items) }
+func (h *heapAdapter[T]) Less(i, j int) bool { return h.less(h.items[i], h.items[j]) }
+
+func (h *heapAdapter[T]) Swap(i, j int) {
+	h.items[i], h.items[j] = h.items[j], h.items[i]
+	h.moved(h.items[i], i)
+	h.moved(h.items[j], j)
 }
 
-func (h *Heap[T]) set(i int, item T) {
-	h.items[i] = item
-	h.moved(item, i)
+func (h *heapAdapter[T]) Push(item any) {
+	h.items = append(h.items, item.(T))
+	h.moved(item.(T), len(h.items)-1)
 }
 
-func (h *Heap[T]) up(i int) {
-	item := h.items[i]
-	for i > 0 {
-		parent := (i - 1) / 2
-		if !h.less(item, h.items[parent]) {
-			break
-		}
-		h.set(i, h.items[parent])
-		i = parent
-	}
-	h.set(i, item)
-}
-
-func (h *Heap[T]) down(i int) bool {
-	item := h.items[i]
-	start := i
-	for child := 2*i + 1; child < len(h.items); child = 2*i + 1 {
-		if right := child + 1; right < len(h.items) && h.less(h.items[right], h.items[child]) {
-			child = right
-		}
-		if !h.less(h.items[child], item) {
-			break
-		}
-		h.set(i, h.items[child])
-		i = child
-	}
-	h.set(i, item)
-	return i > start
+func (h *heapAdapter[T]) Pop() any {
+	last := len(h.items) - 1
+	item := h.items[last]
+	h.items = slices.Delete(h.items, last, last+1)
+	h.moved(item, -1)
+	return item
 }
