@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
+	"text/tabwriter"
 	"time"
-	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
@@ -46,22 +47,20 @@ func (t table) compact() table {
 }
 
 func (t table) String() string {
-	widths := map[int]int{}
+	var aligned strings.Builder
+	columns := tabwriter.NewWriter(&aligned, 0, 0, 3, ' ', 0)
 	for _, row := range t {
-		for column, cell := range row {
-			widths[column] = max(widths[column], utf8.RuneCountInString(terminal.Line(cell)))
+		for _, cell := range row {
+			fmt.Fprint(columns, terminal.Line(cell), "\t")
 		}
+		fmt.Fprintln(columns)
 	}
-	var out strings.Builder
-	for _, row := range t {
-		var line strings.Builder
-		for column, cell := range row {
-			fmt.Fprintf(&line, "%-*s   ", widths[column], terminal.Line(cell))
-		}
-		out.WriteString(strings.TrimRight(line.String(), " ") + "\n")
-	}
-	return out.String()
+	_ = columns.Flush() // a Builder takes every write
+	return trailingSpaces.ReplaceAllString(aligned.String(), "")
 }
+
+// trailingSpaces matches the padding of a line's last cells.
+var trailingSpaces = regexp.MustCompile(`(?m) +$`)
 
 // paragraphs joins the blocks that are not empty, with a blank line between them.
 func paragraphs(blocks ...string) string {
