@@ -3,14 +3,12 @@ package workpulling
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"time"
 
 	"github.com/go-logr/logr"
-	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
@@ -23,85 +21,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
-
-// ProducerOptions configure a Producer. Queue is required; the other zero values mean the defaults stated.
-//
-// For a timeout without a limit, use the largest time.Duration.
-type ProducerOptions struct {
-	// Flow names the jobs' stream and its data in the queue ("jobs").
-	Flow string
-	// Queue keeps the jobs: Memory(), Local(dir) or PostgreSQL(dsn).
-	Queue Queue
-	// OpenTimeout bounds the opening of the queue (30 s).
-	OpenTimeout time.Duration
-
-	// Listen is host:port where workers and clients of other processes connect; without it the producer serves its own process alone. Port 0
-	// picks a free one, see Address.
-	Listen string
-	// SharedSecret is a directory of its own for the identity of this run, made where it is absent. Listen needs it, or the two fields after it.
-	SharedSecret string
-	// TLS and Authenticator replace SharedSecret: the server's certificate, and who may connect.
-	TLS           *tls.Config
-	Authenticator transport.Authenticator
-
-	// MaxPending is how many asynchronous submissions may be without an answer (4,096).
-	MaxPending int
-	// CreditWait is how long a submission waits for room in the backlog before it is refused with a BackPressureError, or for the queue to be
-	// loaded before that is ErrUnavailable (5 s).
-	// If the queue does not respond, ErrUnavailable comes at most about 30 s after CreditWait. A call that needs Run
-	// waits for it for CreditWait, and at least 5 s.
-	CreditWait time.Duration
-	// ManualAcknowledge makes every Receipt wait for Acknowledge. Until then the queue keeps the ID of the job, however long ago it was
-	// confirmed: what a producer with an outbox needs, which marks a job as sent before it acknowledges. An unacknowledged receipt takes
-	// one of MaxPending places.
-	// At most 10,000 can be unacknowledged. Further submissions wait for CreditWait; see also ErrBatchLimit.
-	ManualAcknowledge bool
-
-	// BacklogJobs is how many jobs may wait while no worker has room for them (1,000,000), BacklogBytes their payloads (1 GiB).
-	// Submitters get credit before the size of their jobs is known, so the jobs that they have credit for can exceed BacklogBytes.
-	BacklogJobs  int
-	BacklogBytes int64
-	// MaxPayloadBytes refuses larger payloads (1 MiB; at most 16 MiB).
-	MaxPayloadBytes int
-	// DeduplicationWindow is how long the ID of a settled job is remembered at least (10 min). With Memory each takes its own length
-	// and about 70 bytes of it: a flow of 10,000 jobs a second with IDs of 32 bytes holds some 600 MB by default.
-	DeduplicationWindow time.Duration
-	// MaxAttempts is how many attempts a job has before it is a dead letter (20; below zero without end).
-	MaxAttempts int
-	// RetryExpired lets a job that has run before start again after its JobOptions.Expires.
-	// Otherwise it becomes a dead letter.
-	RetryExpired bool
-	// NeverPause lets failures alone pause no workers and limit no key, so that each uses an attempt.
-	// Otherwise delivery slows to trial jobs while every job fails.
-	NeverPause bool
-	// BackoffInitial and BackoffMax bound the growing wait after a failed attempt (1 s, 5 min).
-	// If only one is set, the default of the other gives way to it.
-	BackoffInitial, BackoffMax time.Duration
-	// Heartbeat is how often workers and producer tell each other that they live, Deadline the silence after which a worker is lost and its
-	// jobs go to others (2 s, 10 s). A Heartbeat above 5 s or a Deadline below 4 s, set alone, moves
-	// the other to a ratio of 1 to 5. Heartbeat is at least 1 ms, and Deadline must be longer.
-	Heartbeat, Deadline time.Duration
-	// StopGrace is how long Run goes on, at most, when its context has ended, to let running handlers confirm (5 s).
-	StopGrace time.Duration
-
-	// Dispatch chooses among the workers that have room for a job (DispatchRoundRobin).
-	Dispatch Dispatch
-	// Keys and Limits hold jobs back although a worker has room for them.
-	Keys   KeyOptions
-	Limits LimitOptions
-	// Results keeps what handlers give to SetResult.
-	Results ResultOptions
-	// History keeps the logs and inputs of jobs.
-	History HistoryOptions
-
-	// AllowWaitInJob is as in ClientOptions.
-	AllowWaitInJob bool
-	// Logger receives failures and Submit's warning. The zero value discards the failures, and warns through log/slog.
-	Logger logr.Logger
-	// TracerProvider records submissions, dead letters and lost attempts; nil for none. Its span
-	// processors run on the flow's goroutine, so they must batch rather than export at once.
-	TracerProvider trace.TracerProvider
-}
 
 // Producer stores jobs and gives them to workers. Its submissions and other operations on jobs are those
 // of Client, and it has every right.

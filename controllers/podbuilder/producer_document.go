@@ -19,24 +19,19 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	slices.Sort(allowed)
 	connection := spec.Queue.PostgreSQL.ConnectionSecretRef
 	doc := runtimeconfig.Producer{
+		Delivery:        deliverySettings(spec),
 		SuspendDispatch: flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled,
 		Namespace:       flow.Namespace, Flow: flow.Name, FlowUID: string(flow.UID), QueueID: adoptedQueueID(flow),
 		Replicas: int(flow.ProducerReplicas()), Intake: intake,
-		QueueType: string(spec.Queue.Type), QueueAttempts: int(spec.Queue.Retry.Attempts), QueueBackoffMS: int64(spec.Queue.Retry.BackoffMilliseconds),
+		QueueType: string(spec.Queue.Type), QueueBackoffMS: int64(spec.Queue.Retry.BackoffMilliseconds),
 		QueueSecret: connection.Name, QueueKey: connection.Key,
-		OperationTimeoutSec:  int64(spec.Queue.OperationTimeoutSeconds),
-		RetryIntervalMS:      int64(spec.Producer.RetryIntervalMilliseconds),
-		DeliveryConfirmation: spec.Producer.DeliveryConfirmation == v1alpha1.SwitchEnabled,
-		StreamTimeoutSec:     int64(spec.Producer.StreamTimeoutSeconds),
-		BacklogMaxJobs:       ptr.Deref(spec.Backlog.MaxJobs, 0), BacklogMaxBytes: ptr.Deref(spec.Backlog.MaxBytes, 0),
-		PayloadMaxBytes:  spec.Payload.MaxBytes,
-		DeduplicationSec: int64(spec.DeduplicationWindowSeconds),
-		MaxAttempts:      int(ptr.Deref(spec.Redelivery.MaxAttempts, 0)),
-		ExpireRetries:    spec.Redelivery.AfterExpiry != v1alpha1.ExpiryRetry,
-		NeverPause:       spec.Redelivery.PausePolicy == v1alpha1.PauseNever,
-		BackoffInitialMS: int64(spec.Redelivery.Backoff.InitialMilliseconds), BackoffMaxMS: int64(spec.Redelivery.Backoff.MaxMilliseconds),
+		OperationTimeoutSec: int64(spec.Queue.OperationTimeoutSeconds),
+		RetryIntervalMS:     int64(spec.Producer.RetryIntervalMilliseconds),
+		StreamTimeoutSec:    int64(spec.Producer.StreamTimeoutSeconds),
+		PayloadMaxBytes:     spec.Payload.MaxBytes,
+		DeduplicationSec:    int64(spec.DeduplicationWindowSeconds),
+		BackoffInitialMS:    int64(spec.Redelivery.Backoff.InitialMilliseconds), BackoffMaxMS: int64(spec.Redelivery.Backoff.MaxMilliseconds),
 		HeartbeatSec: int64(spec.Liveness.HeartbeatSeconds), DeadlineSec: int64(spec.Liveness.DeadlineSeconds),
-		MaxWindow:              int(spec.MaxFlowControlWindow),
 		Dispatch:               string(spec.Dispatch),
 		RecoverNonce:           spec.RecoverNonce,
 		TrustNamespace:         flow.TrustsNamespace(),
@@ -49,18 +44,6 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	if ref := spec.Callback.SigningSecretRef; ref.Name != "" {
 		doc.CallbackURL = runtimeconfig.SignedURLPrefix + doc.CallbackURL
 		doc.CallbackSecret = fmt.Sprintf("key %q of Secret %s", ref.Key, ref.Name)
-	}
-	if keys := spec.Keys; keys != nil {
-		doc.KeyConcurrency, doc.KeyMaxJobs = int(keys.MaxConcurrency), int(keys.MaxJobs)
-		doc.KeyByType = keys.DefaultKey == v1alpha1.DefaultKeyType
-		doc.StrictKeys = keys.Ordering == v1alpha1.OrderingStrict
-		doc.SkipDeadLetters = keys.DeadLetterPolicy == v1alpha1.DeadLetterSkip
-	}
-	if limits := spec.Limits; limits != nil {
-		doc.MaxConcurrency = int(limits.MaxConcurrency)
-		if limits.StartsPerSecond != nil {
-			doc.StartsPerSecond = float64(limits.StartsPerSecond.ScaledValue(resource.Nano)) / 1e9
-		}
 	}
 	if results := spec.Results; results != nil {
 		doc.ResultRetentionSec = int64(results.RetentionSeconds)
@@ -77,6 +60,30 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		}
 	}
 	return doc
+}
+
+// deliverySettings returns the settings that the producer passes to its delivery core unchanged.
+func deliverySettings(spec *v1alpha1.WorkPullingFlowSpec) runtimeconfig.Delivery {
+	keys := ptr.Deref(spec.Keys, v1alpha1.KeysSpec{})
+	limits := ptr.Deref(spec.Limits, v1alpha1.LimitsSpec{})
+	starts := ptr.Deref(limits.StartsPerSecond, resource.Quantity{})
+	return runtimeconfig.Delivery{
+		DeliveryConfirmation: spec.Producer.DeliveryConfirmation == v1alpha1.SwitchEnabled,
+		BacklogJobs:          int(ptr.Deref(spec.Backlog.MaxJobs, 0)),
+		BacklogBytes:         ptr.Deref(spec.Backlog.MaxBytes, 0),
+		MaxAttempts:          int(ptr.Deref(spec.Redelivery.MaxAttempts, 0)),
+		ExpireRetries:        spec.Redelivery.AfterExpiry != v1alpha1.ExpiryRetry,
+		NeverPause:           spec.Redelivery.PausePolicy == v1alpha1.PauseNever,
+		MaxWindow:            int(spec.MaxFlowControlWindow),
+		QueueAttempts:        int(spec.Queue.Retry.Attempts),
+		KeyConcurrency:       int(keys.MaxConcurrency),
+		KeyMaxJobs:           int(keys.MaxJobs),
+		KeyByType:            keys.DefaultKey == v1alpha1.DefaultKeyType,
+		StrictKeys:           keys.Ordering == v1alpha1.OrderingStrict,
+		SkipDeadLetters:      keys.DeadLetterPolicy == v1alpha1.DeadLetterSkip,
+		MaxConcurrency:       int(limits.MaxConcurrency),
+		StartsPerSecond:      float64(starts.ScaledValue(resource.Nano)) / 1e9,
+	}
 }
 
 // adoptedQueueID is the id of the flow's queue if another flow created it, and empty otherwise.

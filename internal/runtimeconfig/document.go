@@ -38,6 +38,8 @@ type Producer struct {
 	OperatorAddress string `json:"operatorAddress,omitempty"`
 	OperatorHost    string `json:"operatorHost,omitempty"`
 
+	Delivery
+
 	// Replicas is the number of producers; more than 1 where the queue is shared.
 	Replicas  int    `json:"replicas,omitempty"`
 	Intake    Intake `json:"intake"`
@@ -46,27 +48,19 @@ type Producer struct {
 	SuspendDispatch bool `json:"suspendDispatch,omitempty"`
 	// QueueSecret and QueueKey say which Secret holds the connection string of a PostgreSQL queue, and under which key: the name of a
 	// file in QueueDir. The name of the Secret is for messages.
-	QueueSecret          string `json:"queueSecret,omitempty"`
-	QueueKey             string `json:"queueKey,omitempty"`
-	QueueAttempts        int    `json:"queueAttempts"`
-	QueueBackoffMS       int64  `json:"queueBackoffMilliseconds"`
-	OperationTimeoutSec  int64  `json:"operationTimeoutSeconds"`
-	RetryIntervalMS      int64  `json:"retryIntervalMilliseconds"`
-	DeliveryConfirmation bool   `json:"deliveryConfirmation"`
-	StreamTimeoutSec     int64  `json:"streamTimeoutSeconds"`
-	BacklogMaxJobs       int64  `json:"backlogMaxJobs"`  // 0 is zero
-	BacklogMaxBytes      int64  `json:"backlogMaxBytes"` // 0 is zero
-	PayloadMaxBytes      int64  `json:"payloadMaxBytes"`
-	DeduplicationSec     int64  `json:"deduplicationWindowSeconds"`
-	MaxAttempts          int    `json:"maxAttempts"` // 0 = never give up
-	ExpireRetries        bool   `json:"expireRetries,omitempty"`
-	NeverPause           bool   `json:"neverPause,omitempty"`
-	BackoffInitialMS     int64  `json:"backoffInitialMilliseconds"`
-	BackoffMaxMS         int64  `json:"backoffMaxMilliseconds"`
-	HeartbeatSec         int64  `json:"heartbeatSeconds"`
-	DeadlineSec          int64  `json:"deadlineSeconds"`
-	MaxWindow            int    `json:"maxFlowControlWindow"` // 0 = no cap beyond the protocol's
-	Dispatch             string `json:"dispatch,omitempty"`   // a v1alpha1.DispatchPolicy
+	QueueSecret         string `json:"queueSecret,omitempty"`
+	QueueKey            string `json:"queueKey,omitempty"`
+	QueueBackoffMS      int64  `json:"queueBackoffMilliseconds"`
+	OperationTimeoutSec int64  `json:"operationTimeoutSeconds"`
+	RetryIntervalMS     int64  `json:"retryIntervalMilliseconds"`
+	StreamTimeoutSec    int64  `json:"streamTimeoutSeconds"`
+	PayloadMaxBytes     int64  `json:"payloadMaxBytes"`
+	DeduplicationSec    int64  `json:"deduplicationWindowSeconds"`
+	BackoffInitialMS    int64  `json:"backoffInitialMilliseconds"`
+	BackoffMaxMS        int64  `json:"backoffMaxMilliseconds"`
+	HeartbeatSec        int64  `json:"heartbeatSeconds"`
+	DeadlineSec         int64  `json:"deadlineSeconds"`
+	Dispatch            string `json:"dispatch,omitempty"` // a v1alpha1.DispatchPolicy
 	// RecoverNonce is bumped by a person to start anew after a terminal failure. Halted is the failure that happened under this very
 	// nonce, as far as the operator knows: the queue is not loaded then.
 	RecoverNonce int64 `json:"recoverNonce,omitempty"`
@@ -92,16 +86,7 @@ type Producer struct {
 	// Schedules is spec.schedules.
 	Schedules []Schedule `json:"schedules,omitempty"`
 
-	// The fields below are spec.keys, spec.limits and spec.results. They are left out when zero, so
-	// that a flow without them keeps its document. A limit of 0 is no limit.
-	KeyConcurrency  int     `json:"keyConcurrency,omitempty"`
-	KeyMaxJobs      int     `json:"keyMaxJobs,omitempty"`
-	KeyByType       bool    `json:"keyByType,omitempty"`
-	StrictKeys      bool    `json:"strictKeys,omitempty"`
-	SkipDeadLetters bool    `json:"skipDeadLetters,omitempty"`
-	MaxConcurrency  int     `json:"maxConcurrency,omitempty"`
-	StartsPerSecond float64 `json:"startsPerSecond,omitempty"`
-	WakeAheadSec    int64   `json:"wakeAheadSeconds,omitempty"`
+	WakeAheadSec int64 `json:"wakeAheadSeconds,omitempty"`
 	// ResultRetentionSec is 0 if the flow keeps no results. ResultsMaxBytes bounds all results
 	// together, MaxResultBytes each one.
 	ResultRetentionSec int64 `json:"resultRetentionSeconds,omitempty"`

@@ -5,21 +5,18 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/history"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 // ControllerConfig holds the tunables of the Controller. The zero value is not usable: start from DefaultControllerConfig.
 type ControllerConfig struct {
+	runtimeconfig.Delivery
+
 	// RetryInterval is how long an unanswered RequestNext or Stored waits before it is sent to the
 	// producer endpoint again (G-031, G-035). The default is 500 ms.
 	RetryInterval time.Duration
-	// DeliveryConfirmation sends DeliveryConfirmed to endpoints that ask (G-110). It is off by default.
-	DeliveryConfirmation bool
-	// BacklogJobs and BacklogBytes bound what is admitted while no worker has demand (1,000,000 and 1 GiB).
-	// If both are 0, a submitter gets a grant only while a worker has demand for the job.
-	BacklogJobs  int
-	BacklogBytes int64
 	// MaxPayloadBytes refuses larger payloads at the door (1 MiB).
 	MaxPayloadBytes int
 	// MemoryBytes is how much backlog payload stays in memory; the rest is read back when its turn comes (64 MiB).
@@ -29,26 +26,14 @@ type ControllerConfig struct {
 	// submissions of streams an eighth. Jobs in back-off may take another five quarters.
 	// One job always fits.
 	MaxMemoryBytes int64
-	// MaxAttempts is how many counted attempts a job gets before it becomes a dead letter (20; 0 = never give up). Uncounted
-	// deliveries are capped at five times that.
-	MaxAttempts int
-	// ExpireRetries keeps a job's expiry after it has started, so that no retry starts later (off).
-	ExpireRetries bool
-	// NeverPause lets failures pause no pool and limit no key, so that each uses an attempt (off). Broken
-	// workers, a failing revision beside a working one, and keys that hang are still held back.
-	NeverPause bool
 	// BackoffInitial and BackoffMax bound the exponential, jittered wait after a failed attempt (1 s, 5 min).
 	BackoffInitial, BackoffMax time.Duration
 	// Heartbeat and Deadline are the liveness of bindings (2 s, 10 s).
 	Heartbeat, Deadline time.Duration
-	// MaxWindow caps every worker's flow-control window (10,000).
-	MaxWindow int
 	// Dispatch says whose turn it is among the workers with free demand (RoundRobin).
 	Dispatch Dispatch
-	// QueueAttempts and QueueBackoff say how often a failing queue operation is tried, and how long to
-	// wait in between (G-183). The defaults are 3 and 100 ms.
-	QueueAttempts int
-	QueueBackoff  time.Duration
+	// QueueBackoff is how long to wait between the tries of a failing queue operation (100 ms; G-183).
+	QueueBackoff time.Duration
 	// IsolateConfirmAfter isolates a confirm that keeps failing (60 s).
 	IsolateConfirmAfter time.Duration
 	// MaxBatch is the most operations in one ApplyBatch (4,096).
@@ -59,19 +44,6 @@ type ControllerConfig struct {
 	// changing the scope accepts the queue as it is.
 	WatermarkScope string
 
-	// KeyConcurrency is the most jobs of one key that run at once (0 = no limit).
-	KeyConcurrency int
-	// KeyMaxJobs is the most unfinished jobs of one key; further ones are refused (0 = no limit).
-	KeyMaxJobs int
-	// StrictKeys runs the jobs of a key one at a time, in store order. A dead letter then blocks its
-	// key, unless SkipDeadLetters is set.
-	StrictKeys, SkipDeadLetters bool
-	// KeyByType stores a job without a key under its CloudEvents type, if it has one. Do not combine it
-	// with StrictKeys or KeyMaxJobs.
-	KeyByType bool
-	// MaxConcurrency is the most jobs that run at once, StartsPerSecond the most that start (0 = no limit).
-	MaxConcurrency  int
-	StartsPerSecond float64
 	// WakeAhead is how long before its time a scheduled job counts in Stats.WantedSlots (1 min).
 	WakeAhead time.Duration
 	// MaxResultBytes is the largest result that is kept (0 = keep none).
@@ -87,22 +59,24 @@ type ControllerConfig struct {
 	LastSlotAfter time.Duration
 }
 
-// DefaultControllerConfig returns the defaults stated at the fields.
+// DefaultControllerConfig returns the defaults of a flow.
 func DefaultControllerConfig() ControllerConfig {
 	return ControllerConfig{
+		Delivery: runtimeconfig.Delivery{
+			BacklogJobs:   1_000_000,
+			BacklogBytes:  1 << 30,
+			MaxAttempts:   20,
+			MaxWindow:     protocol.MaxFlowControlWindow,
+			QueueAttempts: 3,
+		},
 		RetryInterval:       500 * time.Millisecond,
-		BacklogJobs:         1_000_000,
-		BacklogBytes:        1 << 30,
 		MaxPayloadBytes:     settings.DefaultPayloadBytes,
 		MemoryBytes:         64 << 20,
-		MaxAttempts:         20,
 		BackoffInitial:      time.Second,
 		BackoffMax:          5 * time.Minute,
 		Heartbeat:           2 * time.Second,
 		Deadline:            10 * time.Second,
-		MaxWindow:           protocol.MaxFlowControlWindow,
 		Dispatch:            RoundRobin,
-		QueueAttempts:       3,
 		QueueBackoff:        100 * time.Millisecond,
 		IsolateConfirmAfter: time.Minute,
 		MaxBatch:            4096,

@@ -28,7 +28,8 @@ func TestBacklogFull(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			config := delivery.ControllerConfig{BacklogJobs: tc.jobs, BacklogBytes: tc.bytes}
+			var config delivery.ControllerConfig
+			config.BacklogJobs, config.BacklogBytes = tc.jobs, tc.bytes
 			if got := backlogFull(config, tc.stats); got != tc.want {
 				t.Errorf("full: %v, want %v", got, tc.want)
 			}

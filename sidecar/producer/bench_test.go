@@ -12,7 +12,7 @@ import (
 // BenchmarkIntake measures durably stored jobs through HTTPS, one job a request, by 64 submitters a core.
 func BenchmarkIntake(b *testing.B) {
 	p := newPod(b)
-	p.document.BacklogMaxJobs = 10_000_000
+	p.document.BacklogJobs = 10_000_000
 	p.start()
 	p.client.Transport.(*http.Transport).DisableKeepAlives = false
 	defer p.client.CloseIdleConnections()

@@ -112,7 +112,7 @@ var Flow = []Edit{
 	{Field: "queue.retry.backoffMilliseconds", Patch: `{"spec":{"queue":{"retry":{"backoffMilliseconds":110}}}}`},
 	{Field: "queue.type", Patch: `{"spec":{"queue":{"type":"Memory"}}}`, Refused: true},
 	{Field: "recoverNonce", Patch: `{"spec":{"recoverNonce":1}}`},
-	{Field: "redelivery.afterExpiry", Patch: `{"spec":{"redelivery":{"afterExpiry":"DeadLetter"}}}`},
+	{Field: "redelivery.afterExpiry", Patch: `{"spec":{"redelivery":{"afterExpiry":"Retry"}}}`},
 	{Field: "redelivery.backoff.initialMilliseconds", Patch: `{"spec":{"redelivery":{"backoff":{"initialMilliseconds":210}}}}`},
 	{Field: "redelivery.backoff.maxMilliseconds", Patch: `{"spec":{"redelivery":{"backoff":{"maxMilliseconds":11000}}}}`},
 	{Field: "redelivery.maxAttempts", Patch: `{"spec":{"redelivery":{"maxAttempts":9}}}`},

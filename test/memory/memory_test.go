@@ -274,8 +274,8 @@ func (r *run) newProducer(number int) pod {
 	name := fmt.Sprint("producer", number)
 	document := runtimeconfig.Producer{
 		Namespace: "test", Flow: name, FlowUID: name, QueueType: r.queue, Intake: runtimeconfig.IntakeOpen,
-		PayloadMaxBytes: protocol.MaxPayloadBytes, BacklogMaxJobs: 100_000_000, BacklogMaxBytes: 1 << 44, DeduplicationSec: 604_800,
-		MaxAttempts: 20, DeadlineSec: 60, OperationTimeoutSec: 300,
+		Delivery:        runtimeconfig.Delivery{BacklogJobs: 100_000_000, BacklogBytes: 1 << 44, MaxAttempts: 20},
+		PayloadMaxBytes: protocol.MaxPayloadBytes, DeduplicationSec: 604_800, DeadlineSec: 60, OperationTimeoutSec: 300,
 	}
 	if r.result > 0 {
 		document.ResultRetentionSec, document.ResultsMaxBytes, document.MaxResultBytes = 86_400, 1<<44, protocol.MaxResultBytes

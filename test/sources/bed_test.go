@@ -67,7 +67,7 @@ func newBed(t *testing.T, queue sourcetest.Queue, strict bool) *bed {
 	d.Namespace, d.Name, d.Flow, d.ProducerAddress, d.ProducerHost = "shop", sourceName, flowName, b.address, sharedsecret.ServerName
 	b.flow = runtimeconfig.Producer{
 		Namespace: "shop", Flow: flowName, FlowUID: "flow-uid", QueueType: "Local", Intake: runtimeconfig.IntakeOpen,
-		BacklogMaxJobs: 10_000, BacklogMaxBytes: 1 << 30, DeduplicationSec: 600, PayloadMaxBytes: maxPayload, StrictKeys: strict,
+		Delivery: runtimeconfig.Delivery{BacklogJobs: 10_000, BacklogBytes: 1 << 30, StrictKeys: strict}, DeduplicationSec: 600, PayloadMaxBytes: maxPayload,
 		Sources: []runtimeconfig.ProducerSource{{Name: sourceName}},
 	}
 	b.configure(func(*runtimeconfig.Producer) {})

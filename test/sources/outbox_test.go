@@ -27,7 +27,7 @@ func TestPostgreSQLOutboxReadsAheadOfASleepingPool(t *testing.T) {
 	const backlog, first = 10_000, 20
 	b := newBed(t, startPostgreSQL(t).NewQueue(t, false), false)
 	b.configure(func(d *runtimeconfig.Producer) { // as init --tasks and outbox print
-		d.KeyByType, d.BacklogMaxJobs, d.Sources[0].MinJobs = true, 1_000_000, 50_000
+		d.KeyByType, d.BacklogJobs, d.Sources[0].MinJobs = true, 1_000_000, 50_000
 	})
 	_, err := connect(t, b.queue.Secret["url"]).Exec(t.Context(), fmt.Sprintf(`
 		INSERT INTO %[1]s (payload, attributes) SELECT 'bulk', '{"ce-type": "import"}' FROM generate_series(3, %d);

@@ -84,7 +84,7 @@ func TestEachConnectionKnowsTheConsumerOfThePrevious(t *testing.T) {
 
 func TestASourceSharesAFullBacklogWithDirectJobs(t *testing.T) {
 	b, _ := newMemoryBed(t, false)
-	b.configure(func(d *runtimeconfig.Producer) { d.BacklogMaxJobs = 20 })
+	b.configure(func(d *runtimeconfig.Producer) { d.BacklogJobs = 20 })
 	b.startProducer()
 	client, err := workpulling.Dial(workpulling.Flow{Address: b.address}, workpulling.ClientOptions{
 		Identity: workpulling.SharedSecret(identityDir(b.dir), "batch"), StopGrace: time.Millisecond,

@@ -57,7 +57,7 @@ func (s *site) open() *realIntake {
 	must(s.t, os.Rename(keyFile, filepath.Join(dir, "tls.key")))
 	text, _, err := runtimeconfig.Marshal(runtimeconfig.Producer{
 		Namespace: s.namespace, Flow: flow, FlowUID: "flow-uid", QueueType: "Memory", Intake: runtimeconfig.IntakeOpen,
-		BacklogMaxJobs: 1000, BacklogMaxBytes: 1 << 30, DeduplicationSec: 600,
+		Delivery: runtimeconfig.Delivery{BacklogJobs: 1000, BacklogBytes: 1 << 30}, DeduplicationSec: 600,
 	})
 	must(s.t, err)
 	must(s.t, os.WriteFile(filepath.Join(dir, "config.json"), []byte(text), 0o600))

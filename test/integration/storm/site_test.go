@@ -196,7 +196,8 @@ func (s *site) startProducer() runtimeconfig.WorkerFlow {
 	made, err := producer.New(producer.Options{
 		Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "producer", BootNonce: "boot"},
 		ConfigFile: write(s.t, runtimeconfig.Producer{
-			Namespace: s.namespace, Flow: flow, FlowUID: "flow", QueueType: "Memory", Intake: runtimeconfig.IntakeOpen, BacklogMaxJobs: 1000, BacklogMaxBytes: 1 << 20,
+			Namespace: s.namespace, Flow: flow, FlowUID: "flow", QueueType: "Memory", Intake: runtimeconfig.IntakeOpen,
+			Delivery: runtimeconfig.Delivery{BacklogJobs: 1000, BacklogBytes: 1 << 20},
 		}),
 		CAFile: s.authority.CAFile(), TLSDir: dir, TokenFile: tokenFile, APIDir: apiDir, DataDir: s.t.TempDir(),
 		LossFile: filepath.Join(dir, "loss"), HaltFile: filepath.Join(dir, "failure.json"),

@@ -49,7 +49,8 @@ type flow struct {
 }
 
 func newFlow(t *testing.T) *flow {
-	f := &flow{T: t, began: time.Now(), config: delivery.ControllerConfig{BacklogJobs: 10}.WithDefaults(), step: func() error { return nil }}
+	f := &flow{T: t, began: time.Now(), config: delivery.ControllerConfig{}.WithDefaults(), step: func() error { return nil }}
+	f.config.BacklogJobs = 10
 	q, err := memory.New(memory.Options{DeduplicationWindow: time.Second})
 	f.must(err)
 	f.queue = &faultyQueue{Queue: q}
