@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
 
-	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/test/integration/apicases"
 )
 
@@ -22,7 +22,7 @@ var fileOfKind = map[string]string{
 }
 
 func TestCases(t *testing.T) {
-	validators := map[string]*admission.Validator{}
+	validators := map[string]*manifest.Validator{}
 	for kind, file := range fileOfKind {
 		validators[kind] = newValidator(t, file)
 	}

@@ -5,16 +5,16 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 )
 
-func newValidator(t *testing.T, file string) *admission.Validator {
+func newValidator(t *testing.T, file string) *manifest.Validator {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "config", "crd", "bases", file))
 	if err != nil {
 		t.Fatal(err)
 	}
-	validator, err := admission.New(raw)
+	validator, err := manifest.NewValidator(raw)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/sidecar/producer/problemgauge"
+	"github.com/workpulling/workpulling/sidecar/producer"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
 )
 
@@ -63,7 +63,7 @@ func registerProducer(r registry) {
 			Tasks: tasks.Report{Rows: make([]tasks.Row, 1)},
 		}, nil
 	}))
-	r.MustRegister(problemgauge.Collector(func(context.Context) (*protocolv1.FlowStats, error) {
+	r.MustRegister(producer.ProblemGauge(func(context.Context) (*protocolv1.FlowStats, error) {
 		return &protocolv1.FlowStats{DeadLetters: 1}, nil
 	}))
 	telemetry.NewAnswers(r).Count(201)

@@ -28,7 +28,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/config"
 	"github.com/workpulling/workpulling/sidecar/intake"
-	"github.com/workpulling/workpulling/sidecar/producer/problemgauge"
 	"github.com/workpulling/workpulling/sidecar/socket"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
 )
@@ -54,7 +53,7 @@ func New(options Options) (*Sidecar, error) {
 	made := &Sidecar{s}
 	telemetry.RegisterMemory(s.registry, s.throttled)
 	telemetry.RegisterCallbacks(s.registry, made.Callbacks)
-	s.registry.MustRegister(problemgauge.Collector(made.Report))
+	s.registry.MustRegister(ProblemGauge(made.Report))
 	return made, nil
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/workpulling/workpulling/internal/base/atomicfile"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -41,7 +40,7 @@ type bed struct {
 	pod      runtimeconfig.Place
 	address  string
 	flow     runtimeconfig.Producer
-	queue    sourcetest.Queue
+	queue    brokerQueue
 	producer *producer.Sidecar
 	// open replaces the document's adapter.
 	open source.Open
@@ -50,7 +49,7 @@ type bed struct {
 	jobs map[int64]workpulling.Delivery // by store sequence
 }
 
-func newBed(t *testing.T, queue sourcetest.Queue, strict bool) *bed {
+func newBed(t *testing.T, queue brokerQueue, strict bool) *bed {
 	b := &bed{t: t, dir: t.TempDir(), address: testkit.FreeAddress(t), queue: queue, jobs: map[int64]workpulling.Delivery{}}
 	b.pod = runtimeconfig.Place{Root: filepath.Join(b.dir, "pod")}
 	secret, err := sharedsecret.Make(identityDir(b.dir), time.Now())
@@ -179,7 +178,7 @@ func (b *bed) startAll() {
 	b.startWorker(4, nil)
 }
 
-func (b *bed) publish(messages ...sourcetest.Outgoing) {
+func (b *bed) publish(messages ...outgoing) {
 	b.t.Helper()
 	must(b.t, b.queue.Publish(messages))
 }

@@ -13,13 +13,12 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // conform is the conformance suite of an adapter.
-func conform(t *testing.T, broker sourcetest.Broker) {
+func conform(t *testing.T, broker testBroker) {
 	for _, c := range []struct {
 		name    string
 		ordered bool
@@ -47,7 +46,7 @@ func passesTheMessageThrough(t *testing.T, b *bed) {
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	body := []byte(`{"name": "Zoë \"\\n"}`)
 	b.startAll()
-	b.publish(sourcetest.Outgoing{ID: "1", ContentType: "application/json", Body: body, Attributes: map[string]string{
+	b.publish(outgoing{ID: "1", ContentType: "application/json", Body: body, Attributes: map[string]string{
 		"Tenant-Id": "shop 4", "traceparent": parent, "Workpulling-Priority": "high",
 	}})
 	job := b.awaitJobs(1)[0]
@@ -62,7 +61,7 @@ func passesTheMessageThrough(t *testing.T, b *bed) {
 		}
 	}
 	if b.queue.EmptyBodies {
-		b.publish(sourcetest.Outgoing{ID: "2"})
+		b.publish(outgoing{ID: "2"})
 		if job := b.awaitJobs(2)[1]; len(job.Payload) > 0 {
 			t.Errorf("an empty message has the payload %q", job.Payload)
 		}
@@ -91,15 +90,15 @@ func (b *bed) checkLeft(n int) {
 
 func storesEqualBodiesTwice(_ *testing.T, b *bed) {
 	b.startAll()
-	b.publish(sourcetest.Outgoing{ID: "1", Body: []byte("same")}, sourcetest.Outgoing{ID: "2", Body: []byte("same")})
-	b.publish(sourcetest.Outgoing{Body: []byte("same")}, sourcetest.Outgoing{Body: []byte("same")})
+	b.publish(outgoing{ID: "1", Body: []byte("same")}, outgoing{ID: "2", Body: []byte("same")})
+	b.publish(outgoing{Body: []byte("same")}, outgoing{Body: []byte("same")})
 	b.awaitJobs(4)
 }
 
 func setsAsideWhatCannotBeAJob(t *testing.T, b *bed) {
 	b.publish(
-		sourcetest.Outgoing{ID: "large", Body: bytes.Repeat([]byte("x"), maxPayload+1)},
-		sourcetest.Outgoing{ID: "option", Body: []byte("x"), Attributes: map[string]string{"workpulling-delay": "soon"}},
+		outgoing{ID: "large", Body: bytes.Repeat([]byte("x"), maxPayload+1)},
+		outgoing{ID: "option", Body: []byte("x"), Attributes: map[string]string{"workpulling-delay": "soon"}},
 	)
 	b.publish(numbered(0, 20, 0)...)
 	b.startAll()
@@ -116,7 +115,7 @@ func setsAsideWhatCannotBeAJob(t *testing.T, b *bed) {
 }
 
 func setsAsideWithoutBlockingOtherKeys(t *testing.T, b *bed) {
-	b.publish(sourcetest.Outgoing{ID: "large", Key: "other", Body: bytes.Repeat([]byte("x"), maxPayload+1)})
+	b.publish(outgoing{ID: "large", Key: "other", Body: bytes.Repeat([]byte("x"), maxPayload+1)})
 	b.publish(numbered(0, 20, 2)...)
 	b.startAll()
 	checkNumbered(t, b.awaitJobs(20), 20, 2)
@@ -159,13 +158,13 @@ func healsAfterAWrongCA(t *testing.T, b *bed) {
 
 func healsAfterTheQueueIsRecreated(t *testing.T, b *bed) {
 	b.startAll()
-	b.publish(sourcetest.Outgoing{Body: []byte("first of its queue")})
+	b.publish(outgoing{Body: []byte("first of its queue")})
 	b.awaitJobs(1)
 	b.until("the acknowledgement", func() bool { return b.status().GetStoredTotal() == 1 })
 	must(t, b.queue.Delete())
 	b.awaitReason(runtimeconfig.SourceQueueNotFound)
 	must(t, b.queue.Create())
-	b.publish(sourcetest.Outgoing{Body: []byte("first of its queue")})
+	b.publish(outgoing{Body: []byte("first of its queue")})
 	b.awaitJobs(2)
 }
 

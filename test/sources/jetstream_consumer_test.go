@@ -17,7 +17,6 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 )
 
 func TestJetStreamConsumer(t *testing.T) {
@@ -183,7 +182,7 @@ func consumerStartsAtNewMessages(t *testing.T, j *jetStream) {
 	for i, start := range []string{"New", "All"} { // the edit is reported, and replays nothing
 		b.spec.Start = start
 		reader := b.mustOpen(source.Settings{})
-		b.publish(sourcetest.Outgoing{Body: []byte(start)})
+		b.publish(outgoing{Body: []byte(start)})
 		messages := b.receive(reader, 1, 1)
 		must(t, reader.Ack(t.Context(), messages))
 		depth, err := reader.Depth(t.Context())
@@ -213,7 +212,7 @@ func consumerNeverLacksItsFilter(t *testing.T, j *jetStream) {
 func consumerRedeliversLargeMessagesInOrder(t *testing.T, j *jetStream) {
 	b := newStreamBed(t, j, true)
 	for range 6 {
-		b.publish(sourcetest.Outgoing{Body: bytes.Repeat([]byte("x"), 600<<10)}) // two exceed a pull's bytes
+		b.publish(outgoing{Body: bytes.Repeat([]byte("x"), 600<<10)}) // two exceed a pull's bytes
 	}
 	b.receive(b.mustOpen(source.Settings{}), 9, 9)
 	for i, m := range b.receive(b.mustOpen(source.Settings{}), 11, 11) {

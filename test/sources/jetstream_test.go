@@ -18,7 +18,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
@@ -123,7 +122,7 @@ func (j *jetStream) Crash(t *testing.T) bool {
 	return true
 }
 
-func (j *jetStream) NewQueue(t *testing.T, _ bool) sourcetest.Queue {
+func (j *jetStream) NewQueue(t *testing.T, _ bool) brokerQueue {
 	name := rand.Text()
 	if strings.Contains(t.Name(), "Kills") { // other tests run in parallel, and crash nothing
 		j.stream = name
@@ -150,8 +149,8 @@ func (j *jetStream) putConsumer(stream string, config jetstream.ConsumerConfig) 
 	})
 }
 
-func (j *jetStream) queue(name string) sourcetest.Queue {
-	return sourcetest.Queue{
+func (j *jetStream) queue(name string) brokerQueue {
+	return brokerQueue{
 		Document:    runtimeconfig.Source{JetStream: &runtimeconfig.JetStreamSource{URL: j.url, Stream: name, Subjects: []string{name + ".jobs"}}},
 		Secret:      map[string]string{"username": "tester", "password": "secret-of-the-test"},
 		WrongSecret: map[string]string{"password": "wrong"}, TLS: map[string]string{"ca.crt": j.ca}, EmptyBodies: true,
@@ -159,7 +158,7 @@ func (j *jetStream) queue(name string) sourcetest.Queue {
 			return errors.Join(j.createStream(name, jetstream.WorkQueuePolicy), j.putConsumer(name, jetstream.ConsumerConfig{}))
 		},
 		Delete:  func() error { return j.js.DeleteStream(context.Background(), name) },
-		Publish: func(messages []sourcetest.Outgoing) error { return j.publish(name+".jobs", messages) },
+		Publish: func(messages []outgoing) error { return j.publish(name+".jobs", messages) },
 		Count: func() int {
 			stream, err := j.js.Stream(context.Background(), name)
 			if err != nil {
@@ -170,7 +169,7 @@ func (j *jetStream) queue(name string) sourcetest.Queue {
 	}
 }
 
-func (j *jetStream) publish(subject string, messages []sourcetest.Outgoing) error {
+func (j *jetStream) publish(subject string, messages []outgoing) error {
 	for _, m := range messages {
 		out := &nats.Msg{Subject: subject, Data: m.Body, Header: nats.Header{}}
 		for name, value := range map[string]string{jetstream.MsgIDHeader: m.ID, "Workpulling-Key": m.Key, "Content-Type": m.ContentType} {

@@ -20,7 +20,6 @@ import (
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/sidecar/producer"
 )
@@ -111,7 +110,7 @@ func (b *bed) startSourceProcess() *process {
 }
 
 // survive publishes 10,000 messages while it kills the source, the producer and the broker in turn.
-func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
+func survive(t *testing.T, broker testBroker, ordered bool) {
 	const total, batch, backlog, kills = 10_000, 50, 500, 9
 	keys := 0
 	if ordered {
@@ -174,7 +173,7 @@ func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
 	}
 }
 
-func (b *bed) publishUntilConfirmed(messages ...sourcetest.Outgoing) {
+func (b *bed) publishUntilConfirmed(messages ...outgoing) {
 	b.t.Helper()
 	b.until("the broker's confirmation", func() bool { return b.queue.Publish(messages) == nil })
 }
@@ -192,12 +191,12 @@ func withoutBrokerCopies(jobs []workpulling.Delivery, publishedTwice func(n int)
 }
 
 // stayWithinMemory moves messages of a size, and one that is too large, with the real program.
-func stayWithinMemory(t *testing.T, broker sourcetest.Broker, size, count int) {
+func stayWithinMemory(t *testing.T, broker testBroker, size, count int) {
 	b := newBed(t, broker.NewQueue(t, false), false)
 	b.configure(func(d *runtimeconfig.Producer) { d.PayloadMaxBytes = int64(size) })
-	b.publishUntilConfirmed(sourcetest.Outgoing{ID: "large", Body: bytes.Repeat([]byte("x"), size+1)})
+	b.publishUntilConfirmed(outgoing{ID: "large", Body: bytes.Repeat([]byte("x"), size+1)})
 	for n := range count {
-		b.publishUntilConfirmed(sourcetest.Outgoing{ID: strconv.Itoa(n), Body: bytes.Repeat([]byte("x"), size)})
+		b.publishUntilConfirmed(outgoing{ID: strconv.Itoa(n), Body: bytes.Repeat([]byte("x"), size)})
 	}
 	b.startProducer()
 	b.startWorker(64, nil)

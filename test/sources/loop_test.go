@@ -14,7 +14,6 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
@@ -31,7 +30,7 @@ type memoryQueue struct {
 func newMemoryBed(t *testing.T, strict bool) (*bed, *memoryQueue) {
 	t.Parallel()
 	q := &memoryQueue{}
-	b := newBed(t, sourcetest.Queue{Publish: q.publish}, strict)
+	b := newBed(t, brokerQueue{Publish: q.publish}, strict)
 	b.open = func(_ context.Context, settings source.Settings) (source.Reader, error) {
 		if !settings.Standby {
 			q.locked(func() { q.opened++ })
@@ -52,7 +51,7 @@ func (q *memoryQueue) counts() (waiting, opened int) {
 	return waiting, opened
 }
 
-func (q *memoryQueue) publish(messages []sourcetest.Outgoing) error {
+func (q *memoryQueue) publish(messages []outgoing) error {
 	q.locked(func() {
 		for _, m := range messages {
 			q.next++

@@ -6,13 +6,12 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 )
 
 // numbered returns messages whose bodies are their numbers. They take turns among keys, if any.
-func numbered(from, to, keys int) (messages []sourcetest.Outgoing) {
+func numbered(from, to, keys int) (messages []outgoing) {
 	for n := from; n < to; n++ {
-		m := sourcetest.Outgoing{ID: fmt.Sprint("id-", n), Body: []byte(strconv.Itoa(n))}
+		m := outgoing{ID: fmt.Sprint("id-", n), Body: []byte(strconv.Itoa(n))}
 		if keys > 0 {
 			m.Key = fmt.Sprint("key-", n%keys)
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/internal/source/outbox"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
@@ -58,7 +57,7 @@ func connect(t *testing.T, url string) *pgxpool.Pool {
 	return pool
 }
 
-func (p *postgreSQL) NewQueue(t *testing.T, _ bool) sourcetest.Queue {
+func (p *postgreSQL) NewQueue(t *testing.T, _ bool) brokerQueue {
 	url := strings.Replace(p.URL(p.Database(t)), "127.0.0.1", "localhost", 1)
 	pool, ctx := connect(t, url), context.Background()
 	exec := func(sql string) func() error {
@@ -67,14 +66,14 @@ func (p *postgreSQL) NewQueue(t *testing.T, _ bool) sourcetest.Queue {
 			return err
 		}
 	}
-	queue := sourcetest.Queue{
+	queue := brokerQueue{
 		Document: runtimeconfig.Source{PostgreSQL: &runtimeconfig.PostgreSQLSource{Schema: "public", Table: tableName}},
 		Secret:   map[string]string{"url": url}, TLS: map[string]string{"ca.crt": p.ca}, EmptyBodies: true,
 		WrongSecret: map[string]string{"url": strings.Replace(url, postgrestest.Password, "wrong", 1)},
 		Create:      exec(strings.ReplaceAll(outbox.Table, "workpulling_outbox", quotedTable)),
 		Delete:      exec("DROP TABLE " + quotedTable),
 		// Like an app, it writes its own row in the same transaction. That makes a retry harmless.
-		Publish: func(messages []sourcetest.Outgoing) error {
+		Publish: func(messages []outgoing) error {
 			var batch pgx.Batch
 			for _, m := range messages {
 				batch.Queue(`WITH new AS (INSERT INTO orders VALUES (nullif($1, '')) ON CONFLICT DO NOTHING RETURNING 1)

@@ -13,7 +13,6 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/test/rabbitserver"
 )
@@ -95,14 +94,14 @@ func (b *rabbitBroker) ready(queues ...string) (count int) {
 	return count
 }
 
-func (b *rabbitBroker) NewQueue(t *testing.T, _ bool) sourcetest.Queue {
+func (b *rabbitBroker) NewQueue(t *testing.T, _ bool) brokerQueue {
 	return b.newQueue(t, amqp.Table{"x-queue-type": "quorum"})
 }
 
-func (b *rabbitBroker) newQueue(t *testing.T, arguments amqp.Table) sourcetest.Queue {
+func (b *rabbitBroker) newQueue(t *testing.T, arguments amqp.Table) brokerQueue {
 	name := rand.Text()
 	_, port, _ := net.SplitHostPort(b.TLSAddress)
-	q := sourcetest.Queue{
+	q := brokerQueue{
 		Document:    runtimeconfig.Source{RabbitMQ: &runtimeconfig.RabbitMQSource{URL: "amqps://localhost:" + port, Queue: name}},
 		Secret:      map[string]string{"username": rabbitserver.Username, "password": rabbitserver.Password},
 		WrongSecret: map[string]string{"username": rabbitserver.Username, "password": "outdated-password"},
@@ -121,7 +120,7 @@ func (b *rabbitBroker) newQueue(t *testing.T, arguments amqp.Table) sourcetest.Q
 			})
 		},
 		Count: func() int { return b.ready(name, "workpulling.returned."+name, "workpulling.set-aside."+name) },
-		Publish: func(messages []sourcetest.Outgoing) error {
+		Publish: func(messages []outgoing) error {
 			publishings := make([]amqp.Publishing, len(messages))
 			for i, m := range messages {
 				headers := amqp.Table{}

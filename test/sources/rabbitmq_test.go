@@ -14,7 +14,6 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/test/rabbitserver"
 )
 
@@ -171,7 +170,7 @@ func rabbitReadsAClassicQueueWithReusedIDs(t *testing.T, broker *rabbitBroker) {
 func rabbitRunsRepeatedIDs(t *testing.T, broker *rabbitBroker) {
 	b := newBed(t, broker.NewQueue(t, false), false)
 	b.queue.Document.RabbitMQ.RunRepeatedIDs = true
-	repeat := sourcetest.Outgoing{ID: "customer-17", Body: []byte("reindex")}
+	repeat := outgoing{ID: "customer-17", Body: []byte("reindex")}
 	b.publish(repeat, repeat, repeat, repeat)
 	predecessor, err := b.openReader()
 	must(t, err)
@@ -184,7 +183,7 @@ func rabbitRunsRepeatedIDs(t *testing.T, broker *rabbitBroker) {
 
 func rabbitMarksOnlyFirstDeliveries(t *testing.T, broker *rabbitBroker) {
 	b := newBed(t, broker.NewQueue(t, true), true)
-	b.publish(sourcetest.Outgoing{ID: "customer-17"})
+	b.publish(outgoing{ID: "customer-17"})
 	for _, delivery := range []string{"first", "requeued", "moved"} {
 		reader, err := b.openReader()
 		must(t, err)
@@ -279,7 +278,7 @@ func rabbitNeedsOnlyTheDocumentedPermission(t *testing.T, broker *rabbitBroker) 
 	b.mount(runtimeconfig.SourceSecretDir, map[string]string{"username": "reader", "password": "p@ss/word"})
 	must(t, broker.Control(t.Context(), "add_user", "reader", "p@ss/word"))
 	must(t, broker.Control(t.Context(), "set_permissions", "reader", "^$", "^$", ".*"))
-	b.publish(append(numbered(0, 1, 0), sourcetest.Outgoing{Body: make([]byte, maxPayload+1)})...)
+	b.publish(append(numbered(0, 1, 0), outgoing{Body: make([]byte, maxPayload+1)})...)
 	b.startAll()
 	b.awaitReason(runtimeconfig.SourceCredentialsRefused)
 	if message := b.status().GetMessage(); !strings.Contains(message, "workpulling.") {
@@ -319,9 +318,9 @@ func rabbitAvoidsTheConsumerTimeout(t *testing.T, broker *rabbitBroker) {
 
 func rabbitReadsDuringAnAlarm(t *testing.T, broker *rabbitBroker) {
 	b := newBed(t, broker.NewQueue(t, false), false)
-	b.publish(append([]sourcetest.Outgoing{{Body: make([]byte, maxPayload+1)}}, numbered(0, 100, 0)...)...)
+	b.publish(append([]outgoing{{Body: make([]byte, maxPayload+1)}}, numbered(0, 100, 0)...)...)
 	clogged := newBed(t, broker.NewQueue(t, false), false)
-	clogged.publish(append([]sourcetest.Outgoing{{Body: make([]byte, 9<<20)}}, numbered(0, 1000, 0)...)...)
+	clogged.publish(append([]outgoing{{Body: make([]byte, 9<<20)}}, numbered(0, 1000, 0)...)...)
 	expiring := newBed(t, broker.NewQueue(t, false), false)
 	must(t, broker.Control(t.Context(), "set_vm_memory_high_watermark", "0"))
 	clogged.startAll()

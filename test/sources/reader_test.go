@@ -36,7 +36,7 @@ func checkInOrder(t *testing.T, messages []source.Message) {
 	}
 }
 
-// runWith runs tests that need more of their broker than sourcetest.Broker.
+// runWith runs tests that need more of their broker than testBroker.
 func runWith[B any](t *testing.T, broker B, tests map[string]func(*testing.T, B)) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -9,19 +9,18 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 )
 
 // A message that counted as waiting would keep a pool above zero, and a run from exiting.
 func TestAMessageStaysSetAsideThroughARestart(t *testing.T) {
-	for name, start := range map[string]func(*testing.T) sourcetest.Broker{
-		"JetStream":  func(t *testing.T) sourcetest.Broker { return startJetStream(t) },
-		"PostgreSQL": func(t *testing.T) sourcetest.Broker { return startPostgreSQL(t) },
+	for name, start := range map[string]func(*testing.T) testBroker{
+		"JetStream":  func(t *testing.T) testBroker { return startJetStream(t) },
+		"PostgreSQL": func(t *testing.T) testBroker { return startPostgreSQL(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newBed(t, start(t).NewQueue(t, false), false)
-			b.publish(sourcetest.Outgoing{ID: "large", ContentType: "text/plain", Body: bytes.Repeat([]byte("x"), maxPayload+1)})
+			b.publish(outgoing{ID: "large", ContentType: "text/plain", Body: bytes.Repeat([]byte("x"), maxPayload+1)})
 			b.startProducer()
 			b.startWorker(4, nil)
 			stop := b.startSource("first")

@@ -33,7 +33,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 
@@ -146,14 +145,14 @@ func (b *sqsBroker) ask(r *http.Request, body []byte) (http.Response, []byte, er
 
 func (*sqsBroker) Crash(*testing.T) bool { return false }
 
-func (b *sqsBroker) NewQueue(t *testing.T, ordered bool) sourcetest.Queue {
+func (b *sqsBroker) NewQueue(t *testing.T, ordered bool) brokerQueue {
 	ctx, create := context.Background(), &sqs.CreateQueueInput{QueueName: aws.String(rand.Text())}
 	if ordered {
 		*create.QueueName += ".fifo"
 		create.Attributes = map[string]string{"FifoQueue": "true"}
 	}
 	url := b.proxy.URL + "/123456789012/" + *create.QueueName
-	q := sourcetest.Queue{
+	q := brokerQueue{
 		Document:    runtimeconfig.Source{SQS: &runtimeconfig.SQSSource{QueueURL: url, Region: sqsRegion, Endpoint: b.proxy.URL}},
 		Secret:      map[string]string{"AWS_ACCESS_KEY_ID": dummyKey, "AWS_SECRET_ACCESS_KEY": dummyKey},
 		WrongSecret: map[string]string{"AWS_ACCESS_KEY_ID": "revoked", "AWS_SECRET_ACCESS_KEY": "revoked-secret"},
@@ -179,9 +178,9 @@ func (b *sqsBroker) NewQueue(t *testing.T, ordered bool) sourcetest.Queue {
 			}
 			return count
 		},
-		Publish: func(messages []sourcetest.Outgoing) error {
+		Publish: func(messages []outgoing) error {
 			size := 10
-			if slices.ContainsFunc(messages, func(m sourcetest.Outgoing) bool { return len(m.Body) > 20<<10 }) {
+			if slices.ContainsFunc(messages, func(m outgoing) bool { return len(m.Body) > 20<<10 }) {
 				size = 1 // the limit for one message is also that for a batch
 			}
 			for batch := range slices.Chunk(messages, size) {
@@ -204,7 +203,7 @@ func (b *sqsBroker) NewQueue(t *testing.T, ordered bool) sourcetest.Queue {
 	return q
 }
 
-func sqsEntry(i int, m sourcetest.Outgoing, fifo bool) types.SendMessageBatchRequestEntry {
+func sqsEntry(i int, m outgoing, fifo bool) types.SendMessageBatchRequestEntry {
 	entry := types.SendMessageBatchRequestEntry{
 		Id: aws.String(strconv.Itoa(i)), MessageBody: aws.String(string(m.Body)), MessageAttributes: map[string]types.MessageAttributeValue{},
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
-	"github.com/workpulling/workpulling/internal/source/sourcetest"
 )
 
 func TestSQS(t *testing.T) {
@@ -52,7 +51,7 @@ func sqsNeedsStrictKeysForFIFO(t *testing.T, broker *sqsBroker) {
 
 func sqsHoldsUpOnlyOneGroup(t *testing.T, broker *sqsBroker) {
 	b := newBed(t, broker.NewQueue(t, true), true)
-	b.publish(sourcetest.Outgoing{Key: "stuck", Body: bytes.Repeat([]byte("x"), maxPayload+1)}, sourcetest.Outgoing{Key: "stuck", Body: []byte("behind")})
+	b.publish(outgoing{Key: "stuck", Body: bytes.Repeat([]byte("x"), maxPayload+1)}, outgoing{Key: "stuck", Body: []byte("behind")})
 	b.publish(numbered(0, 20, 2)...)
 	b.startProducer()
 	b.startWorker(8, nil)
@@ -68,7 +67,7 @@ func sqsReceivesHealthyGroupsOnce(t *testing.T, broker *sqsBroker) {
 	b.publish(numbered(0, 8, 1)...)
 	for group := range 8 {
 		key := strconv.Itoa(group)
-		b.publish(sourcetest.Outgoing{Key: key, Body: bytes.Repeat([]byte("x"), maxPayload+1)}, sourcetest.Outgoing{Key: key, Body: []byte("behind")})
+		b.publish(outgoing{Key: key, Body: bytes.Repeat([]byte("x"), maxPayload+1)}, outgoing{Key: key, Body: []byte("behind")})
 	}
 	var receives atomic.Int64
 	broker.inject(b, func(w http.ResponseWriter, _ string, _ sqsRequest, forward func(http.ResponseWriter)) bool {
@@ -124,7 +123,7 @@ func sqsReportsWithheldMessages(t *testing.T, broker *sqsBroker) {
 	})
 	b.startAll()
 	b.awaitReason(runtimeconfig.SourceBlocked)
-	b.publish(sourcetest.Outgoing{Key: "other", Body: []byte("free")})
+	b.publish(outgoing{Key: "other", Body: []byte("free")})
 	if job := b.awaitJobs(1)[0]; string(job.Payload) != "free" {
 		t.Errorf("message %s ran", job.Payload)
 	}

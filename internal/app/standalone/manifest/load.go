@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/workpulling/workpulling/config/crd"
-	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
 	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
@@ -24,14 +23,14 @@ const DefaultNamespace = "default"
 const Stdin = "-"
 
 // validators build the validator of each kind at its first use, because compiling a CRD is slow.
-var validators = map[string]func() (*admission.Validator, error){
+var validators = map[string]func() (*Validator, error){
 	kindFlow:   lazyValidator(crd.WorkPullingFlow),
 	kindPool:   lazyValidator(crd.WorkerPool),
 	kindSource: lazyValidator(crd.JobSource),
 }
 
-func lazyValidator(definition []byte) func() (*admission.Validator, error) {
-	return sync.OnceValues(func() (*admission.Validator, error) { return admission.New(definition) })
+func lazyValidator(definition []byte) func() (*Validator, error) {
+	return sync.OnceValues(func() (*Validator, error) { return NewValidator(definition) })
 }
 
 // Load reads the manifests at paths: files, directories, whose files *.yaml, *.yml and *.json are read but not their subdirectories, and

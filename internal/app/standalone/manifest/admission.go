@@ -1,4 +1,4 @@
-package admission
+package manifest
 
 import (
 	"context"
@@ -19,15 +19,17 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Validator defaults and validates the objects of one kind.
+// Validator defaults and validates the objects of one kind. It runs the API server's own libraries on
+// a CustomResourceDefinition, so it takes and refuses what the server does, with the same defaults
+// and words. Unknown fields are errors, as with `kubectl apply --validate=strict`.
 type Validator struct {
 	structural *structuralschema.Structural
 	schema     validation.SchemaValidator
 	rules      *cel.Validator
 }
 
-// New makes the Validator of the first version in a CustomResourceDefinition, given as YAML.
-func New(definition []byte) (*Validator, error) {
+// NewValidator makes the Validator of the first version in a CustomResourceDefinition, given as YAML.
+func NewValidator(definition []byte) (*Validator, error) {
 	var crd apiextensionsv1.CustomResourceDefinition
 	if err := yaml.UnmarshalStrict(definition, &crd); err != nil {
 		return nil, fmt.Errorf("parsing a CustomResourceDefinition: %w", err)

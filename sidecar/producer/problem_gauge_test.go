@@ -1,4 +1,4 @@
-package problemgauge
+package producer
 
 import (
 	"context"
@@ -31,7 +31,7 @@ func TestEachReasonHasOneSeries(t *testing.T) {
 			c.report.State = runtimeconfig.StateRunning
 			c.report.QueueAvailable = true
 			registry := prometheus.NewPedanticRegistry()
-			registry.MustRegister(Collector(func(context.Context) (*protocolv1.FlowStats, error) { return c.report, c.err }))
+			registry.MustRegister(ProblemGauge(func(context.Context) (*protocolv1.FlowStats, error) { return c.report, c.err }))
 			families, err := registry.Gather()
 			if err != nil {
 				t.Fatal(err)

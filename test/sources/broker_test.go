@@ -1,5 +1,4 @@
-// Package sourcetest defines the fixtures on which test/sources runs its suites for each adapter.
-package sourcetest
+package sources
 
 import (
 	"testing"
@@ -7,18 +6,18 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// Broker is a real server on loopback, for the conformance suite and the kill tests. A fixture ends
+// testBroker is a real server on loopback, for the conformance suite and the kill tests. A fixture ends
 // its processes with the test that started it.
-type Broker interface {
-	// NewQueue creates an empty queue. An ordered queue keeps the order of each Outgoing.Key.
-	NewQueue(t *testing.T, ordered bool) Queue
+type testBroker interface {
+	// NewQueue creates an empty queue. An ordered queue keeps the order of each outgoing.Key.
+	NewQueue(t *testing.T, ordered bool) brokerQueue
 	// Crash ends the server, or a node of it, with SIGKILL, starts it again with its data, and
 	// returns true when it answers. It does nothing and returns false if the server keeps no data.
 	Crash(t *testing.T) bool
 }
 
-// Queue is one queue of a Broker.
-type Queue struct {
+// brokerQueue is one queue of a testBroker.
+type brokerQueue struct {
 	// Document has the broker's section set.
 	Document runtimeconfig.Source
 	// Secret and TLS are the files of the source's two Secrets. Set TLS["ca.crt"] if the server can.
@@ -28,7 +27,7 @@ type Queue struct {
 	// Publish sends messages in order with the broker's ordinary client, and returns nil once the
 	// broker has confirmed all. After an error it is called again with the same messages, so it
 	// must reconnect by itself.
-	Publish func(messages []Outgoing) error
+	Publish func(messages []outgoing) error
 	// Delete removes the queue, and Create makes it again under the same name.
 	Delete, Create func() error
 	// Count returns how many messages the broker has in any state, or -1 after an error. It may be nil.
@@ -37,8 +36,8 @@ type Queue struct {
 	EmptyBodies bool
 }
 
-// Outgoing is a message to publish.
-type Outgoing struct {
+// outgoing is a message to publish.
+type outgoing struct {
 	// ID is the publisher's id, for brokers that take or deduplicate by one.
 	ID string
 	// Key is the ordered group, or else the attribute workpulling-key.
