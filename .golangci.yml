@@ -61,11 +61,6 @@ linters:
             - $gostd
             - k8s.io/api
             - k8s.io/apimachinery
-        controllers:
-          files: ["**/controllers/**"]
-          deny:
-            - pkg: github.com/workpulling/workpulling/sidecar
-              desc: the operator talks to sidecars over the wire and shares only internal/runtimeconfig with them
         plans:
           list-mode: lax
           files: ["**/controllers/**/plan*.go", "**/controllers/**/victims*.go", "**/controllers/podbuilder/**", "**/controllers/networkpolicy/**", "!$test"]
@@ -76,17 +71,13 @@ linters:
               desc: a plan is a pure function of what was observed
             - pkg: k8s.io/client-go
               desc: a plan is a pure function of what was observed
-        runtime:
+        api-server:
           files: ["**/runtime/**", "!**/runtime/fencing/**"]
           deny:
             - pkg: k8s.io/client-go
               desc: only runtime/fencing speaks to the API server
             - pkg: sigs.k8s.io/controller-runtime
               desc: only runtime/fencing speaks to the API server
-            - pkg: github.com/workpulling/workpulling/sidecar
-              desc: the sidecar is built on the runtime, not the reverse
-            - pkg: github.com/workpulling/workpulling/controllers
-              desc: the runtime knows nothing of the operator
         machines:
           files: ["**/runtime/delivery/**", "!$test"]
           deny:
@@ -98,25 +89,11 @@ linters:
               desc: a machine does no I/O; it takes events and returns actions
             - pkg: k8s.io
               desc: a machine does no I/O; it takes events and returns actions
-        below-delivery:
-          files: ["**/runtime/protocol/**", "**/runtime/queue/**", "**/runtime/transport/**", "**/runtime/fencing/**", "**/runtime/sharedsecret/**", "!**/runtime/queue/flowtest/**"]
-          deny:
-            - pkg: github.com/workpulling/workpulling/runtime/delivery
-              desc: the state machines are built on this layer; shared types belong in runtime/protocol
-            - pkg: github.com/workpulling/workpulling/runtime/endpoint
-              desc: the endpoints are built on this layer
         tracing-sdk:
-          files: ["!$test", "!**/internal/process/otlp/**", "!**/internal/runtime/tracing/tracingtest/**"]
+          files: ["!$test", "!**/internal/process/otlp/**", "!**/runtime/tracing/tracingtest/**"]
           deny:
             - pkg: go.opentelemetry.io/otel/sdk
               desc: users of the Go API choose their own SDK; ours is in internal/process/otlp
-        sidecars:
-          files: ["**/sidecar/**"]
-          deny:
-            - pkg: github.com/workpulling/workpulling/controllers
-              desc: a sidecar knows the operator only through internal/runtimeconfig
-            - pkg: github.com/workpulling/workpulling/internal/operator
-              desc: a sidecar knows the operator only through internal/runtimeconfig
         intake:
           files: ["**/sidecar/intake/**", "!$test"]
           deny:
@@ -126,85 +103,153 @@ linters:
           files: ["**/controllers/flow/**"]
           deny:
             - pkg: github.com/workpulling/workpulling/controllers/pool
-              desc: what both controllers need belongs in internal/operator/children
+              desc: what both controllers need belongs in controllers/children
         scaler:
+          list-mode: lax
           files: ["**/internal/app/scaler/**", "**/cmd/scaler/**"]
+          allow:
+            - github.com/workpulling/workpulling/controllers/flowstats # for the operator's end of the feed
           deny:
             - pkg: github.com/workpulling/workpulling/sidecar
               desc: what the scaler shares with the sidecars belongs in internal/
             - pkg: github.com/workpulling/workpulling/controllers
               desc: what the scaler shares with the operator belongs in internal/scaling/autoscale
-        # Each folder of internal/ is in one layer. As a prefix, internal/runtime covers internal/runtimeconfig.
-        base-layer:
+        # These rules follow the table of layers in ARCHITECTURE.md, from the bottom. Tests and their helpers are exempt.
+        helpers:
           list-mode: lax
-          files: ["**/internal/base/**", "**/internal/runtimeconfig/**", "**/internal/scaling/**", "!$test"]
+          files: ["**/internal/base/**", "**/internal/runtimeconfig/**", "**/internal/scaling/**", "!**/*test/*", "!$test"]
           allow:
             - github.com/workpulling/workpulling/internal/base
-          deny: &other-layers
+          deny: &higher-layers
             - pkg: github.com/workpulling/workpulling
               desc: imports point down the table of layers in ARCHITECTURE.md
-        runtime-layer:
+        types:
+          list-mode: lax
+          files: ["**/runtime/protocol/**", "**/runtime/queue/*", "!**/*test/*", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
+            - github.com/workpulling/workpulling/runtime/protocol
+          deny: *higher-layers
+        runtime-parts:
+          list-mode: lax
+          files: ["**/runtime/**", "!**/runtime/{protocol,queue,transport,fencing,sharedsecret,delivery,simulation,endpoint,jobs}/**", "!**/*test/*", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
+            - github.com/workpulling/workpulling/runtime/protocol
+            - github.com/workpulling/workpulling/runtime/queue$
+            - github.com/workpulling/workpulling/runtime/backup
+            - github.com/workpulling/workpulling/runtime/batches
+            - github.com/workpulling/workpulling/runtime/drainnotice
+            - github.com/workpulling/workpulling/runtime/internal
+            - github.com/workpulling/workpulling/runtime/jobid
+            - github.com/workpulling/workpulling/runtime/jobjson
+            - github.com/workpulling/workpulling/runtime/occurrences
+            - github.com/workpulling/workpulling/runtime/redact
+            - github.com/workpulling/workpulling/runtime/settings
+            - github.com/workpulling/workpulling/runtime/store
+            - github.com/workpulling/workpulling/runtime/tasks
+            - github.com/workpulling/workpulling/runtime/tracing
+            - github.com/workpulling/workpulling/runtime/traffic
+            - github.com/workpulling/workpulling/runtime/waits
+          deny: *higher-layers
+        queues-and-transport:
+          list-mode: lax
+          files: ["**/runtime/queue/*/**", "**/runtime/{transport,fencing,sharedsecret}/**", "!**/*test/*", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/api
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
+            - github.com/workpulling/workpulling/runtime/protocol
+            - github.com/workpulling/workpulling/runtime/queue
+            - github.com/workpulling/workpulling/runtime/transport
+            - github.com/workpulling/workpulling/runtime/internal
+            - github.com/workpulling/workpulling/runtime/store
+            - github.com/workpulling/workpulling/runtime/traffic
+          deny: *higher-layers
+        state-machines:
+          list-mode: lax
+          files: ["**/runtime/delivery/**", "!**/*test/*", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
+            - github.com/workpulling/workpulling/runtime/protocol
+            - github.com/workpulling/workpulling/runtime/queue$
+            - github.com/workpulling/workpulling/runtime/delivery
+            - github.com/workpulling/workpulling/runtime/settings
+            - github.com/workpulling/workpulling/runtime/tasks
+            - github.com/workpulling/workpulling/runtime/waits
+          deny: *higher-layers
+        host:
+          files: ["**/runtime/{endpoint,simulation}/**", "!**/*test/*", "!$test"]
+          deny:
+            - pkg: github.com/workpulling/workpulling/runtime/jobs
+              desc: imports point down the table of layers in ARCHITECTURE.md
+        runtime:
           list-mode: lax
           files: ["**/runtime/**", "!**/*test/*", "!$test"]
           allow:
             - github.com/workpulling/workpulling/api
             - github.com/workpulling/workpulling/internal/base
-            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/internal/runtimeconfig
             - github.com/workpulling/workpulling/runtime
-          deny: *other-layers
-        shared-layer:
+          deny: *higher-layers
+        shared-by-roles:
           list-mode: lax
           files: ["**/internal/kube/**", "**/internal/process/**", "!**/*test/*", "!$test"]
           allow:
             - github.com/workpulling/workpulling/api
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
             - github.com/workpulling/workpulling/internal/kube
             - github.com/workpulling/workpulling/internal/process
-            - github.com/workpulling/workpulling/internal/base
-            - github.com/workpulling/workpulling/internal/runtime
             - github.com/workpulling/workpulling/runtime
-          deny: *other-layers
-        operator-parts:
+          deny: *higher-layers
+        operator:
           list-mode: lax
-          files: ["**/internal/operator/**", "!$test"]
+          files: ["**/controllers/**", "!**/*test/*", "!$test"]
           allow:
             - github.com/workpulling/workpulling/api
             - github.com/workpulling/workpulling/config/crd
-            - github.com/workpulling/workpulling/internal/operator
+            - github.com/workpulling/workpulling/controllers
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
             - github.com/workpulling/workpulling/internal/kube
             - github.com/workpulling/workpulling/internal/scaling
-            - github.com/workpulling/workpulling/internal/base
-            - github.com/workpulling/workpulling/internal/runtime
             - github.com/workpulling/workpulling/runtime
-          deny: *other-layers
-        producer-parts:
+          deny: *higher-layers
+        sidecars:
           list-mode: lax
-          files: ["**/internal/producer/**", "!$test"]
+          files: ["**/sidecar/**", "!**/cmd/**", "!**/*test/*", "!$test"]
           allow:
             - github.com/workpulling/workpulling/api
-            - github.com/workpulling/workpulling/internal/producer
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
             - github.com/workpulling/workpulling/internal/kube
-            - github.com/workpulling/workpulling/internal/base
-            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/internal/process
             - github.com/workpulling/workpulling/runtime
-          deny: *other-layers
-        worker-parts:
+            - github.com/workpulling/workpulling/sidecar
+          deny: *higher-layers
+        sources:
           list-mode: lax
-          files: ["**/internal/worker/**", "!$test"]
+          files: ["**/internal/source/**", "!**/*test/*", "!$test"]
           allow:
-            - github.com/workpulling/workpulling/internal/worker
             - github.com/workpulling/workpulling/internal/base
-            - github.com/workpulling/workpulling/internal/runtime
-            - github.com/workpulling/workpulling/runtime
-          deny: *other-layers
-        source-parts:
-          list-mode: lax
-          files: ["**/internal/source/**", "!$test"]
-          allow:
+            - github.com/workpulling/workpulling/internal/runtimeconfig
             - github.com/workpulling/workpulling/internal/source
-            - github.com/workpulling/workpulling/internal/base
-            - github.com/workpulling/workpulling/internal/runtime
             - github.com/workpulling/workpulling/runtime
-          deny: *other-layers
+          deny: *higher-layers
+        go-api:
+          list-mode: lax
+          files: ["${config-path}/*.go", "${config-path}/client/**", "!**/*test/*", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/api
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtimeconfig
+            - github.com/workpulling/workpulling/internal/kube
+            - github.com/workpulling/workpulling/runtime
+          deny: *higher-layers
         programs:
           files: ["$all", "!**/internal/app/**", "!**/cmd/**", "!**/hack/**", "!**/test/**", "!$test"]
           deny:
