@@ -138,6 +138,7 @@ func (o observation) flowProblems() []flowstate.Problem {
 		same := slices.IndexFunc(problems, func(other flowstate.Problem) bool { return other.Reason == p.Reason })
 		switch {
 		case same >= 0 && p.Severity == v1alpha1.SeverityError:
+			p.Action = problems[same].Action
 			problems[same] = p // the operator adds what it knows of pods and volumes
 		case answered && flowstate.InReport(p.Reason):
 		case ready && p.Severity == v1alpha1.SeverityTransient:
@@ -252,6 +253,7 @@ func (o observation) of(object string, p flowstate.Problem) Diagnosis {
 	case v1alpha1.SeverityWarning:
 	}
 	d := finding(health, p.Reason, p.Cause, cmp.Or(p.Remedy, details))
+	d.Action = p.Action
 	d.Job = p.Job
 	d.Key = p.Key
 	d.Worker = p.Worker
@@ -310,12 +312,16 @@ func (o observation) noStatus() Diagnosis {
 }
 
 func (o observation) suspended() Diagnosis {
+	resumable := func(cause string) Diagnosis {
+		d := finding(HealthWarning, v1alpha1.ReasonSuspended, cause, "resume it with "+o.command("workpulling resume "+o.name))
+		d.Action = Action{Verb: flowstate.VerbResume}
+		return d
+	}
 	switch {
 	case o.flow.IsSuspended():
-		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The flow is suspended", "resume it with "+o.command("workpulling resume "+o.name))
+		return resumable("The flow is suspended")
 	case o.flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled && o.state() == runtimeconfig.StateSuspended:
-		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The flow is suspended, but stores new jobs",
-			"resume it with "+o.command("workpulling resume "+o.name))
+		return resumable("The flow is suspended, but stores new jobs")
 	case o.report != nil && o.report.State == runtimeconfig.StateSuspended:
 		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The producer is still suspended", "wait until it receives the change")
 	}

@@ -1,6 +1,10 @@
 package client
 
-import "time"
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+)
 
 // Status describes a flow at one moment.
 type Status struct {
@@ -38,6 +42,9 @@ const (
 	HealthError Health = "Error"
 )
 
+// Action is a step of a remedy as data. Its Verb is "list", for the jobs of a State and a Type, or "resume".
+type Action = flowstate.Action
+
 // Diagnosis says why jobs are not moving, or that they are.
 type Diagnosis struct {
 	Health Health `json:"health"`
@@ -46,6 +53,8 @@ type Diagnosis struct {
 	// Cause and Remedy are clauses without a final period. Remedy is empty if nothing needs doing.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy,omitempty"`
+	// Action is the remedy's first step, if the producer or the client has named one.
+	Action Action `json:"action,omitzero"`
 	// Job, Key and Worker are set if a problem in the producer's report names one.
 	Job    string `json:"job,omitempty"`
 	Key    string `json:"key,omitempty"`

@@ -629,6 +629,15 @@ paths:
                         severity: {type: string, enum: [Error, Warning, Transient]}
                         cause: {type: string}
                         remedy: {type: string}
+                        action:
+                          type: object
+                          description: The first step of the remedy, for a user interface.
+                          required: [verb]
+                          additionalProperties: false
+                          properties:
+                            verb: {type: string, description: '`list` lists the jobs of this state and type, and of the key that the problem names.'}
+                            state: {type: string}
+                            type: {type: string}
                         job: {type: string, description: The job that the problem names.}
                         key: {type: string, description: The key that the problem names.}
                         worker: {type: string, description: The worker that the problem names.}

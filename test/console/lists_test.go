@@ -175,7 +175,7 @@ func TestSelectionAndPreviewSurviveRefreshes(t *testing.T) {
 	b.lists("#jobs", "shop|new", "shop|later-2", 2)
 
 	b.press("1")
-	b.sees("#diagnosis", "read why with the list of dead letters")
+	b.sees("#diagnosis", "Show the dead letters")
 	b.screenshot("banner")
 	b.click("#diagnosis a")
 	b.click("#groups a.row")

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -16,15 +15,7 @@ type span struct {
 	Code       bool
 }
 
-// commandPages are the pages that do the work of a command in a remedy.
-var commandPages = []struct{ command, text, page string }{
-	{"jobs list", "the list of jobs", "jobs"},
-	{"jobs retry", "Run now on the job's page", "jobs"},
-	{"dead-letters list", "the list of dead letters", "dead-letters"},
-	{"resume", "the Resume button", ""},
-}
-
-// proseOf returns a diagnosis as a sentence that links to the job and the pages that it names.
+// proseOf returns a diagnosis as a sentence that links to its job and to the page of its action.
 func proseOf(flow string, d client.Diagnosis) []span {
 	d.Cause = jobtext.Warning(d.Cause)
 	spans := spansOf(d.Cause)
@@ -33,40 +24,27 @@ func proseOf(flow string, d client.Diagnosis) []span {
 		spans = []span{{Text: before}, {Text: quoted, Link: link(flow, "job", "id", d.Job)}, {Text: after}}
 	}
 	if d.Remedy != "" {
-		for _, s := range spansOf("; " + d.Remedy) {
-			spans = append(spans, linkToPage(flow, d, s))
-		}
+		spans = append(spans, spansOf("; "+d.Remedy)...)
 	}
-	return append(spans, span{Text: "."})
+	spans = append(spans, span{Text: "."})
+	if next := actionLink(flow, d); next.Link != "" {
+		spans = append(spans, span{Text: " "}, next)
+	}
+	return spans
 }
 
-// bulkCommand matches a command for retrying jobs or held steps, and captures its verb, state and task.
-var bulkCommand = regexp.MustCompile(`^workpulling jobs (list|retry|cancel) \S+ --state (retrying|held)(?: --type '([^']*)'(?: |$))?`)
-
-// bulkLinks are by the verb and the state of a bulkCommand.
-var bulkLinks = map[string]string{
-	"list retrying": "the Retrying tab", "retry retrying": "its button Retry all", "cancel retrying": "its button Cancel all",
-	"list held": "the Held tab", "retry held": "Release all on the Held tab", "cancel held": "Cancel all on the Held tab",
-}
-
-func linkToPage(flow string, d client.Diagnosis, s span) span {
-	if match := bulkCommand.FindStringSubmatch(s.Text); s.Code && match != nil {
-		verb, state, task := match[1], match[2], match[3]
-		return span{Text: bulkLinks[verb+" "+state], Link: link(flow, "jobs", "state", state, "type", task, "key", d.Key)}
+// actionLink links to the page on which a person can follow a remedy.
+func actionLink(flow string, d client.Diagnosis) span {
+	allDeadLetters := d.Action == client.Action{Verb: flowstate.VerbList, State: "dead-lettered"} && d.Key == ""
+	switch {
+	case allDeadLetters:
+		return span{Text: "Show the dead letters", Link: link(flow, "dead-letters")}
+	case d.Action.Verb == flowstate.VerbList:
+		return span{Text: "Show these jobs", Link: link(flow, "jobs", "state", d.Action.State, "type", d.Action.Type, "key", d.Key)}
+	case d.Action.Verb == flowstate.VerbResume:
+		return span{Text: "Show the Resume button", Link: link(flow, "")}
 	}
-	for _, p := range commandPages {
-		if !s.Code || !strings.Contains(s.Text+" ", "workpulling "+p.command+" "+flow+" ") {
-			continue
-		}
-		switch {
-		case p.command == "jobs retry" && d.Job != "":
-			return span{Text: p.text, Link: link(flow, "job", "id", d.Job)}
-		case p.page == "jobs":
-			return span{Text: p.text, Link: link(flow, p.page, "state", flowstate.JobState(d.Reason), "key", d.Key)}
-		}
-		return span{Text: p.text, Link: link(flow, p.page)}
-	}
-	return s
+	return span{}
 }
 
 // spansOf makes code of the text between backquotes.

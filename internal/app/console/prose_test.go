@@ -17,15 +17,15 @@ import (
 
 func TestDiagnosisLinksToPages(t *testing.T) {
 	for want, d := range map[string]client.Diagnosis{
-		`Keys fail; find them with <a href="/flows/f/jobs">the list of jobs</a>.`: {
-			Cause: "Keys fail", Remedy: "find them with `kubectl workpulling jobs list f -n shop`",
+		`Keys fail. <a href="/flows/f/jobs">Show these jobs</a>`:           {Cause: "Keys fail", Action: client.Action{Verb: "list"}},
+		`Stuck. <a href="/flows/f/dead-letters">Show the dead letters</a>`: {Cause: "Stuck", Action: client.Action{Verb: "list", State: "dead-lettered"}},
+		`Blocked. <a href="/flows/f/jobs?key=it%27s&amp;state=dead-lettered">Show these jobs</a>`: {
+			Cause: "Blocked", Key: "it's", Action: client.Action{Verb: "list", State: "dead-lettered"},
 		},
-		`Stuck; see <a href="/flows/f/dead-letters">the list of dead letters</a>.`: {Cause: "Stuck", Remedy: "see `workpulling dead-letters list f`"},
-		`Held; use <a href="/flows/f/job?id=s">Run now on the job&#39;s page</a>.`: {Job: "s", Cause: "Held", Remedy: "use `workpulling jobs retry f 's'`"},
-		`Held; see <a href="/flows/f/jobs?state=held">the Held tab</a>.`:           {Job: "s", Cause: "Held", Remedy: "see `workpulling jobs list f --state held`"},
-		`Stuck; read <code>workpulling logs f</code>.`:                             {Cause: "Stuck", Remedy: "read `workpulling logs f`"},
-		`The app said <code>workpulling jobs list f</code>.`:                       {Cause: "The app said `workpulling jobs list f`"},
-		`Job <a href="/flows/f/job?id=a%22b">&#34;a\&#34;b&#34;</a> is slow.`:      {Reason: v1alpha1.ReasonJobTimesOut, Job: `a"b`, Cause: `Job "a\"b" is slow`},
+		`Suspended. <a href="/flows/f">Show the Resume button</a>`:            {Cause: "Suspended", Action: client.Action{Verb: "resume"}},
+		`Stuck; read <code>workpulling logs f</code>.`:                        {Cause: "Stuck", Remedy: "read `workpulling logs f`"},
+		`The app said <code>workpulling jobs list f</code>.`:                  {Cause: "The app said `workpulling jobs list f`"},
+		`Job <a href="/flows/f/job?id=a%22b">&#34;a\&#34;b&#34;</a> is slow.`: {Reason: v1alpha1.ReasonJobTimesOut, Job: `a"b`, Cause: `Job "a\"b" is slow`},
 	} {
 		var got strings.Builder
 		if err := templates.ExecuteTemplate(&got, "prose", proseOf("f", d)); err != nil {
@@ -51,25 +51,17 @@ func TestRemediesGetTheHint(t *testing.T) {
 	}
 }
 
-func TestALinkKeepsTheFilterOfItsCommand(t *testing.T) {
-	got := linkToPage("f", client.Diagnosis{Reason: v1alpha1.ReasonKeysBlocked, Key: "it's"},
-		span{Code: true, Text: `workpulling jobs list f --state dead-lettered --key 'it'\''s' -n shop`})
-	if want := "/flows/f/jobs?key=it%27s&state=dead-lettered"; got.Link != want {
-		t.Errorf("the link is %q, want %q", got.Link, want)
-	}
-}
-
 func TestAFailingJobLinksToTheRetryingJobsOfItsTask(t *testing.T) {
 	report := &protocolv1.FlowStats{
 		State: "Running", QueueAvailable: true, FailingJob: "j", FailingJobType: "a <b>", FailingJobReason: "the handler answered 500; response: <i>",
 	}
 	p := flowstate.Flow{Name: "f", Namespace: "shop"}.Problems(report)[0]
 	var got strings.Builder
-	if err := templates.ExecuteTemplate(&got, "prose", proseOf("f", client.Diagnosis{Cause: p.Cause, Remedy: p.Remedy, Job: p.Job})); err != nil {
+	if err := templates.ExecuteTemplate(&got, "prose", proseOf("f", client.Diagnosis{Cause: p.Cause, Remedy: p.Remedy, Job: p.Job, Action: p.Action})); err != nil {
 		t.Fatal(err)
 	}
 	const lead, tab = "task &#34;a &lt;b&gt;&#34; fails with &#34;&lt;i&gt;&#34;", `href="/flows/f/jobs?state=retrying&amp;type=a&#43;%3Cb%3E"`
-	if !strings.HasPrefix(got.String(), lead) || strings.Count(got.String(), tab) != 3 {
+	if !strings.HasPrefix(got.String(), lead) || strings.Count(got.String(), tab) != 1 {
 		t.Errorf("the warning is %s", got.String())
 	}
 }
@@ -77,7 +69,7 @@ func TestAFailingJobLinksToTheRetryingJobsOfItsTask(t *testing.T) {
 func TestEveryProblemLinksToItsJobOrKey(t *testing.T) {
 	for _, report := range problemtest.TroubledReports() {
 		for _, p := range (flowstate.Flow{Name: "f"}).Problems(report.Stats) {
-			spans := proseOf("f", client.Diagnosis{Reason: p.Reason, Cause: p.Cause, Remedy: p.Remedy, Job: p.Job, Key: p.Key})
+			spans := proseOf("f", client.Diagnosis{Reason: p.Reason, Cause: p.Cause, Remedy: p.Remedy, Job: p.Job, Key: p.Key, Action: p.Action})
 			want := url.QueryEscape(p.Job + p.Key)
 			if _, flags, found := strings.Cut(p.Remedy, "--state "); found && p.Job == "" {
 				want = strings.TrimPrefix(want+"&state="+strings.Trim(strings.Fields(flags)[0], "`;"), "&")

@@ -17,6 +17,7 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	step := waits.FinalStepPrefix + held.Batch
 	cause := "waits for a batch that is gone"
 	remedy := "start the step with " + f.jobCommand("retry", step) + ", or cancel it with " + f.jobCommand("cancel", step)
+	state := "held"
 	switch {
 	case held.Surplus > 0:
 		cause = "is held, because " + waits.HoldCause("", "", held.Surplus)
@@ -24,6 +25,7 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 			"if the last run only listed fewer items, start the step with " + f.jobCommand("retry", step)
 	case held.DeadLetter != "":
 		cause = fmt.Sprintf("waits for dead letter %q", held.DeadLetter)
+		state = "dead-lettered"
 		remedy = "read why with " + f.ListDeadLetters() + ", then redrive it, or correct it in the console; to go on without its result, " + remedy
 	case held.LostState != "":
 		cause = "is held, because " + waits.HoldCause(held.LostMember, held.LostState, 0)
@@ -36,5 +38,5 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 		cause += ", and " + Count(others, "other final step is", "other final steps are") + " held"
 		remedy += "; list them all with " + f.Command("workpulling jobs list "+f.Name+" --state held")
 	}
-	return Warning(v1alpha1.ReasonJobHeldBack, fmt.Sprintf("the final step %q %s", step, cause), remedy).about(Subject{Job: step})
+	return Warning(v1alpha1.ReasonJobHeldBack, fmt.Sprintf("the final step %q %s", step, cause), remedy).about(Subject{Job: step}).listing(state)
 }

@@ -51,7 +51,7 @@ func (f Flow) stall(s *protocolv1.FlowStats) Problem {
 			"; if the workers themselves are at fault, " +
 			f.Either("replace them with "+f.Command("workpulling rollout restart "+paused[0].Pool), "restart the run")
 	}
-	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
+	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move").listing("stored")
 }
 
 // delays says that the handlers keep delaying jobs, as while a dependency is down.
@@ -60,7 +60,7 @@ func (f Flow) delays(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonJobsDelayed, "the handlers keep delaying jobs: "+s.GetDelayReason(),
-		"unless that is intended, find what the app waits for with "+f.listJobs("", "unfinished")+" and in its log, and cancel jobs that can never run")
+		"unless that is intended, find what the app waits for with "+f.listJobs("", "unfinished")+" and in its log, and cancel jobs that can never run").listing("stored")
 }
 
 func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
@@ -97,7 +97,9 @@ func (f Flow) failingJob(s *protocolv1.FlowStats) Problem {
 	}
 	retrying := Count(max(s.GetJobs().GetRetrying(), 1), "retrying job", "retrying jobs")
 	cause := fmt.Sprintf("%s, and the flow has %s; %s", failing, retrying, example)
-	return Warning(v1alpha1.ReasonJobFailing, cause, f.retryOrCancel(filter)).about(Subject{Job: s.GetFailingJob()})
+	p := Warning(v1alpha1.ReasonJobFailing, cause, f.retryOrCancel(filter)).about(Subject{Job: s.GetFailingJob()}).listing("retrying")
+	p.Action.Type = s.GetFailingJobType()
+	return p
 }
 
 // retryOrCancel is the remedy for the retrying jobs that some flags select. It leaves out the jobs that
@@ -165,7 +167,7 @@ func (f Flow) deadLetters(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonJobsDeadLettered, Count(s.GetDeadLetters(), "job is a dead letter", "jobs are dead letters"),
-		"read why with "+f.ListDeadLetters()+", then redrive or drop")
+		"read why with "+f.ListDeadLetters()+", then redrive or drop").listing("dead-lettered")
 }
 
 // BacklogFull says that waiting jobs keep new ones out.

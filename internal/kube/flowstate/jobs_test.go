@@ -58,6 +58,7 @@ func TestAFailingJobLeadsWithItsTaskItsErrorAndTheCount(t *testing.T) {
 		want := Warning(v1alpha1.ReasonJobFailing, c.cause+example, "find them with `workpulling jobs list"+filter+
 			", then remove the cause and make them due with `workpulling jobs retry"+filter+", or cancel them with `workpulling jobs cancel"+filter)
 		want.Job = "j"
+		want.Action = Action{Verb: VerbList, State: "retrying", Type: c.task}
 		if diff := cmp.Diff(want, Flow{Name: "f", Namespace: "shop"}.failingJob(report)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}

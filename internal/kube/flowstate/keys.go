@@ -17,7 +17,7 @@ func (f Flow) failingKeys(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonKeysFailing,
 		fmt.Sprintf("the jobs of %s keep failing, and get only part of the slots until one succeeds: %s", someKeys(n, key), s.GetKeyFailure()),
-		f.retryOrCancel(keyFlag(key))).about(Subject{Key: key})
+		f.retryOrCancel(keyFlag(key))).about(Subject{Key: key}).listing("retrying")
 }
 
 func (f Flow) hungKey(s *protocolv1.FlowStats) Problem {
@@ -28,7 +28,7 @@ func (f Flow) hungKey(s *protocolv1.FlowStats) Problem {
 	return Warning(v1alpha1.ReasonKeysFailing,
 		fmt.Sprintf("a handler on %s is past its timeout, and can hold up the jobs of %s until it answers or its app restarts", worker, someKeys(1, key)),
 		"find them with "+f.listJobs(key, "unfinished")+", and restart that worker or change its pool's spec.handler.hangPolicy").
-		about(Subject{Key: key, Worker: worker})
+		about(Subject{Key: key, Worker: worker}).listing("stored")
 }
 
 func (f Flow) fullKeys(s *protocolv1.FlowStats) Problem {
@@ -37,7 +37,7 @@ func (f Flow) fullKeys(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonKeysFull, "the jobs of "+someKeys(n, key)+" have reached spec.keys.maxJobs, so further ones are refused",
-		"find them with "+f.listJobs(key, "unfinished")+" and let them finish or cancel them, or raise the limit").about(Subject{Key: key})
+		"find them with "+f.listJobs(key, "unfinished")+" and let them finish or cancel them, or raise the limit").about(Subject{Key: key}).listing("stored")
 }
 
 // BlockedKeys says that strictly ordered jobs wait behind dead letters.
@@ -51,7 +51,7 @@ func (f Flow) BlockedKeys(s *protocolv1.FlowStats) Problem {
 		list = f.listJobs(key, "dead-lettered")
 	}
 	return Warning(v1alpha1.ReasonKeysBlocked, "the jobs of "+someKeys(n, key)+" wait behind a dead letter",
-		"find it with "+list+" and redrive or drop it, or set spec.keys.deadLetterPolicy to Skip").about(Subject{Key: key})
+		"find it with "+list+" and redrive or drop it, or set spec.keys.deadLetterPolicy to Skip").about(Subject{Key: key}).listing("dead-lettered")
 }
 
 // someKeys describes n keys by one of them, if its name is known. It then leaves n out, because every

@@ -17,16 +17,16 @@ func TestWarningsNameAKey(t *testing.T) {
 	want := []Problem{
 		Warning("KeysBlocked", `the jobs of key "c" wait behind a dead letter`,
 			"find it with `workpulling jobs list f --state dead-lettered --key 'c' -n shop` and redrive or drop it, "+
-				"or set spec.keys.deadLetterPolicy to Skip").about(Subject{Key: "c"}),
+				"or set spec.keys.deadLetterPolicy to Skip").about(Subject{Key: "c"}).listing("dead-lettered"),
 		Warning("KeysFailing", `a handler on w-0 is past its timeout, and can hold up the jobs of key "d" until it answers or its app restarts`,
 			"find them with `workpulling jobs list f --state unfinished --key 'd' -n shop`, and restart that worker or change its pool's spec.handler.hangPolicy").
-			about(Subject{Key: "d", Worker: "w-0"}),
+			about(Subject{Key: "d", Worker: "w-0"}).listing("stored"),
 		Warning("KeysFailing", `the jobs of key "a" and others keep failing, and get only part of the slots until one succeeds: status 500`,
 			"find them with `workpulling jobs list f --state retrying --key 'a' -n shop`, then remove the cause and make them due with "+
 				"`workpulling jobs retry f --state retrying --key 'a' -n shop`, or cancel them with "+
-				"`workpulling jobs cancel f --state retrying --key 'a' -n shop`").about(Subject{Key: "a"}),
+				"`workpulling jobs cancel f --state retrying --key 'a' -n shop`").about(Subject{Key: "a"}).listing("retrying"),
 		Warning("KeysFull", `the jobs of key "b" have reached spec.keys.maxJobs, so further ones are refused`,
-			"find them with `workpulling jobs list f --state unfinished --key 'b' -n shop` and let them finish or cancel them, or raise the limit").about(Subject{Key: "b"}),
+			"find them with `workpulling jobs list f --state unfinished --key 'b' -n shop` and let them finish or cancel them, or raise the limit").about(Subject{Key: "b"}).listing("stored"),
 	}
 	if diff := cmp.Diff(want, Flow{Name: "f", Namespace: "shop"}.Problems(report)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -18,6 +18,7 @@ type Problem struct {
 	// Cause and Remedy are clauses without a final period. Commands stand in backquotes.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy,omitempty"`
+	Action Action `json:"action,omitzero"`
 	Subject
 	// AwaitsObject is set if the cause is a missing object that may be applied a moment later.
 	AwaitsObject bool `json:"-"`
@@ -63,7 +64,11 @@ func (p Problem) Causing(effect string) Problem {
 }
 
 // AsWarning returns p for an object that works in spite of it.
-func (p Problem) AsWarning() Problem { return Warning(p.Reason, p.Cause, p.Remedy).about(p.Subject) }
+func (p Problem) AsWarning() Problem {
+	p.Severity = v1alpha1.SeverityWarning
+	p.AwaitsObject = false
+	return p
+}
 
 // transient are the reasons that end without a person.
 var transient = []string{

@@ -51,13 +51,13 @@ func (f Flow) ReadAheadBlocked(s *protocolv1.SourceStatus) Problem {
 	var p Problem
 	switch {
 	case filled && dead >= heldBack:
-		p = Warning(reason, "dead letters"+ofLimit, "find them with "+f.ListDeadLetters()+" and redrive or drop them, or raise the limit")
+		p = Warning(reason, "dead letters"+ofLimit, "find them with "+f.ListDeadLetters()+" and redrive or drop them, or raise the limit").listing("dead-lettered")
 		if dead >= limit {
 			p.Severity = v1alpha1.SeverityError
 		}
 	case filled:
 		p = Warning(reason, "jobs that wait for their key, a start time or a retry"+ofLimit,
-			"see what they wait for with "+f.Command("workpulling jobs list "+f.Name)+", or raise the limit")
+			"see what they wait for with "+f.Command("workpulling jobs list "+f.Name)+", or raise the limit").listing("")
 	case jobs.GetBacklogBlocked():
 		p = Warning(reason, "jobs that wait for their key, a start time or a retry fill the flow's backlog", "raise the flow's spec.backlog")
 	default:

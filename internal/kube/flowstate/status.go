@@ -4,7 +4,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
-// ToAPI returns p as an entry of status.problems.
+// ToAPI returns p as an entry of status.problems, which has no Action.
 func (p Problem) ToAPI() v1alpha1.Problem {
 	return v1alpha1.Problem{Reason: p.Reason, Severity: p.Severity, Cause: p.Cause, Remedy: p.Remedy, Job: p.Job, Key: p.Key, Worker: p.Worker}
 }

@@ -17,8 +17,6 @@ type row struct {
 	// A row has either find, or ofSource, which is called for each source.
 	find     func(Flow, *protocolv1.FlowStats) Problem
 	ofSource func(Flow, *protocolv1.SourceStatus) Problem
-	// jobState is the state of the jobs that the remedy lists.
-	jobState string
 }
 
 // table has the most urgent problem first. Every view of a flow derives from it.
@@ -30,24 +28,24 @@ var table = []row{
 	{condition: v1alpha1.ConditionDeliveryFailed, find: Flow.Failure, reasons: slices.AppendSeq([]string{
 		v1alpha1.ReasonLoadFailed, v1alpha1.ReasonQueueFormatUnsupported, v1alpha1.ReasonQueueRegressed, v1alpha1.ReasonProtocolViolation,
 	}, maps.Keys(failedWrites))},
-	{reasons: []string{v1alpha1.ReasonJobsStalled}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.stall, jobState: "stored"},
+	{reasons: []string{v1alpha1.ReasonJobsStalled}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.stall},
 	{ofSource: Flow.sourceFailure},
 	{ofSource: Flow.ReadAheadBlocked},
 	{find: anyFlow(operatorUnreachable)},
 	{reasons: []string{v1alpha1.ReasonVolumeNearlyFull}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.nearlyFull},
 	{reasons: []string{v1alpha1.ReasonConnectionChangeFailed}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.connectionChange},
 	{reasons: []string{v1alpha1.ReasonOldSnapshot}, condition: v1alpha1.ConditionQueueAvailable, find: anyFlow(heldSnapshot)},
-	{reasons: []string{v1alpha1.ReasonKeysBlocked}, condition: v1alpha1.ConditionHasBlockedKeys, find: Flow.BlockedKeys, jobState: "dead-lettered"},
+	{reasons: []string{v1alpha1.ReasonKeysBlocked}, condition: v1alpha1.ConditionHasBlockedKeys, find: Flow.BlockedKeys},
 	{reasons: []string{v1alpha1.ReasonReplacementOverdue}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.overdueReplacement},
 	{reasons: []string{v1alpha1.ReasonWorkerBroken}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.brokenWorkers},
 	{reasons: []string{v1alpha1.ReasonWorkerPaused}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.pausedWorkers},
-	{reasons: []string{v1alpha1.ReasonJobsDelayed}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.delays, jobState: "stored"},
+	{reasons: []string{v1alpha1.ReasonJobsDelayed}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.delays},
 	{reasons: []string{v1alpha1.ReasonJobTimesOut}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.timingOut},
-	{reasons: []string{v1alpha1.ReasonKeysFailing}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.hungKey, jobState: "stored"},
+	{reasons: []string{v1alpha1.ReasonKeysFailing}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.hungKey},
 	{reasons: []string{v1alpha1.ReasonKeysFailing}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.failingKeys},
-	{reasons: []string{v1alpha1.ReasonKeysFull}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.fullKeys, jobState: "stored"},
+	{reasons: []string{v1alpha1.ReasonKeysFull}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.fullKeys},
 	{reasons: []string{v1alpha1.ReasonLastAttemptKept}, condition: v1alpha1.ConditionDeliveryStalled, find: anyFlow(lastAttempt)},
-	{reasons: []string{v1alpha1.ReasonJobHeldBack}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.HeldStep, jobState: "held"},
+	{reasons: []string{v1alpha1.ReasonJobHeldBack}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.HeldStep},
 	{reasons: []string{v1alpha1.ReasonJobHeldBack}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.waitingSuspect},
 	{reasons: []string{v1alpha1.ReasonJobFailing}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.failingJob},
 	{reasons: []string{v1alpha1.ReasonScheduleInvalid}, condition: v1alpha1.ConditionDeliveryStalled, find: anyFlow(invalidSchedule)},
@@ -118,12 +116,6 @@ func (p Problem) Rank() int {
 func ConditionOf(reason string) string {
 	r, _ := lookUp(reason)
 	return r.condition
-}
-
-// JobState returns the state of the jobs that a reason's remedy lists, or "".
-func JobState(reason string) string {
-	r, _ := lookUp(reason)
-	return r.jobState
 }
 
 // InReport reports whether a flow's status takes a reason from the report. A producer's answer then
