@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,16 +43,20 @@ func (q *flowQueue) require(feature string) error {
 	return nil
 }
 
-// findJob is Lookup with the errors of this package.
-func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobState, error) {
+// findJob is Lookup with the errors of this package. The job has no size, options or times.
+func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobInfo, error) {
 	state, ok, err := q.Lookup(ctx, messageID)
 	switch {
 	case err != nil:
-		return queue.JobState{}, fmt.Errorf("%w: looking up a job: %w", ErrUnavailable, err)
+		return queue.JobInfo{}, fmt.Errorf("%w: looking up a job: %w", ErrUnavailable, err)
 	case !ok:
-		return queue.JobState{}, ErrNotFound
+		return queue.JobInfo{}, ErrNotFound
 	}
-	return state, nil
+	ref := queue.JobRef{MessageID: messageID, StoreSeq: state.StoreSeq}
+	return queue.JobInfo{
+		Row:    queue.Row{JobRef: ref, Accepted: state.Accepted, Attempts: state.Attempts},
+		Digest: state.Digest, Status: state.Status, Reason: cmp.Or(state.Reason, state.LastReason),
+	}, nil
 }
 
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {

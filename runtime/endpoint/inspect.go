@@ -113,11 +113,8 @@ func (jq *jobQueries) inspectQueue(ctx context.Context, messageID string) (queue
 		}
 		return details, queueError("looking up a job", err)
 	}
-	state, err := jq.queue.findJob(ctx, messageID)
-	row := queue.Row{
-		JobRef: queue.JobRef{MessageID: messageID, StoreSeq: state.StoreSeq}, Accepted: state.Accepted, Attempts: state.Attempts,
-	}
-	return queue.JobDetails{JobInfo: queue.JobInfo{Row: row, Status: state.Status, Reason: cmp.Or(state.Reason, state.LastReason)}}, err
+	job, err := jq.queue.findJob(ctx, messageID)
+	return queue.JobDetails{JobInfo: job}, err
 }
 
 var (

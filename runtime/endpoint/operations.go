@@ -21,7 +21,8 @@ func (p *Producer) Capabilities(context.Context) (protocol.Capabilities, error) 
 }
 
 // Lookup finds a job by its id, settled ones within the deduplication window included; ErrNotFound otherwise.
-func (p *Producer) Lookup(ctx context.Context, messageID string) (queue.JobState, error) {
+// It costs one read, and so leaves out the size, the options and the times, which Inspect has.
+func (p *Producer) Lookup(ctx context.Context, messageID string) (queue.JobInfo, error) {
 	return p.queue.findJob(ctx, messageID)
 }
 

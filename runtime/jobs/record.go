@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -26,8 +25,7 @@ type Record struct {
 	// forgotten is set if the row is gone, so that the id is free again.
 	forgotten bool
 	result    *queue.StoredResult // nil if none is kept
-	// digest identifies the content of a job with a row, and member that of a forgotten one.
-	digest queue.Digest
+	// member identifies the content of a forgotten job, which has no Digest.
 	member batches.Member
 }
 
@@ -61,16 +59,13 @@ func (s Service) readState(ctx context.Context, id string) (Record, error) {
 	if err := protocol.CheckID("message id", id); err != nil {
 		return Record{}, err
 	}
-	state, err := s.Producer.Lookup(ctx, id)
-	job := Record{digest: state.Digest}
-	job.JobRef = queue.JobRef{MessageID: id, StoreSeq: state.StoreSeq}
-	job.Status = state.Status
-	job.Attempts = state.Attempts
-	job.Reason = cmp.Or(state.Reason, state.LastReason)
+	info, err := s.Producer.Lookup(ctx, id)
+	var job Record
+	job.JobInfo = info
 	return job, err
 }
 
-// readDetails reads a job's sequence, state, submitter, options, history and type, but not its digest.
+// readDetails reads what readState does, and a job's submitter, options, history and type.
 func (s Service) readDetails(ctx context.Context, id string) (Record, error) {
 	if err := protocol.CheckID("message id", id); err != nil {
 		return Record{}, err
@@ -102,21 +97,13 @@ func (s Service) readDetailsAndResult(ctx context.Context, id string) (Record, e
 	return job, err
 }
 
-// readDigestAndDetails reads the queue twice, because no single method of a queue returns both. A
-// success gets no details, because nothing replaces it.
-func (s Service) readDigestAndDetails(ctx context.Context, id string) (Record, error) {
-	for {
-		state, err := s.readState(ctx, id)
-		if err != nil || state.Status == queue.StatusConfirmed {
-			return state, err
-		}
-		job, err := s.readDetails(ctx, id)
-		job.digest = state.digest
-		if err != nil || job.StoreSeq == state.StoreSeq {
-			return job, err
-		}
-		// Another job took the id between the two reads, so the digest is not its own.
+// readDetailsUnlessConfirmed reads only the state of a success, because nothing replaces it.
+func (s Service) readDetailsUnlessConfirmed(ctx context.Context, id string) (Record, error) {
+	job, err := s.readState(ctx, id)
+	if err != nil || job.Status == queue.StatusConfirmed {
+		return job, err
 	}
+	return s.readDetails(ctx, id)
 }
 
 // readForgottenResult finds a forgotten job by its result. It fails if the queue does not support results.

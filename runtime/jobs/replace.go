@@ -87,7 +87,7 @@ func concurrently(count int, do func(n int)) {
 // PlanReplacement finds the job that a submission would replace, and checks that the caller may do
 // that. The caller must have been admitted to submit.
 func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequence int64) (ReplacementPlan, error) {
-	old, err := s.record(ctx, s.readDigestAndDetails, readForgottenMember, job.MessageID)
+	old, err := s.record(ctx, s.readDetailsUnlessConfirmed, readForgottenMember, job.MessageID)
 	if onlySequence != 0 && (err == nil || errors.Is(err, endpoint.ErrNotFound)) {
 		err = s.checkNamed(ctx, old, onlySequence)
 	}
@@ -100,7 +100,7 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequ
 		return keepSuccess(job, old), nil
 	case old.forgotten:
 		return ReplacementPlan{}, nil
-	case changesNothing(job, old.JobInfo) && endpoint.Digest(job) == old.digest:
+	case changesNothing(job, old.JobInfo) && endpoint.Digest(job) == old.Digest:
 		return ReplacementPlan{found: old.StoreSeq}, nil
 	}
 	if err := s.mayReplace(ctx, old); err != nil {
@@ -180,7 +180,7 @@ func (s Service) checkKey(ctx context.Context, job protocol.Job, old queue.JobIn
 // remembers the content.
 func keepSuccess(job protocol.Job, old Record) ReplacementPlan {
 	if !old.forgotten {
-		return ReplacementPlan{Answer: succeeded(old.MessageID, old.StoreSeq, endpoint.Digest(job) == old.digest)}
+		return ReplacementPlan{Answer: succeeded(old.MessageID, old.StoreSeq, endpoint.Digest(job) == old.Digest)}
 	}
 	unchecked := old.member.Digest == 0
 	repeats := unchecked || old.member.Digest == batches.ShortDigest(endpoint.Digest(job))

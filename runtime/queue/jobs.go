@@ -73,6 +73,8 @@ type DeadKey struct {
 // StoredAt and Uncounted of a settled job.
 type JobInfo struct {
 	Row
+	// Digest is that of the StoreRequest.
+	Digest Digest
 	// Status is one of the Status constants.
 	Status string
 	// Reason is why the last attempt failed, or why the job is a dead letter.
@@ -82,7 +84,7 @@ type JobInfo struct {
 	Since time.Time
 }
 
-// JobDetails is what a queue keeps about a job besides its JobState.
+// JobDetails is what a queue keeps about a job besides its payload.
 type JobDetails struct {
 	JobInfo
 	// Submitter is that of the first write. A queue may forget it when the job is confirmed or dropped.

@@ -71,7 +71,8 @@ var inspections = []scenario{
 			for i, id := range append(reversed(ids), ids[0], "none", "none") {
 				f.equal(id, jobs[i], f.inspect(id).JobInfo)
 				state, _ := f.lookup(id)
-				f.equal(id, []any{jobs[i].Status, jobs[i].Accepted, jobs[i].Reason}, []any{state.Status, state.Accepted, state.Reason + state.LastReason})
+				f.equal(id, []any{jobs[i].Status, jobs[i].Accepted, jobs[i].Reason, jobs[i].Digest},
+					[]any{state.Status, state.Accepted, state.Reason + state.LastReason, state.Digest})
 			}
 			for status, want := range map[string][]int64{
 				"": {1, 2, 3, 4, 5, 6, 7}, queue.StatusStored: {1, 2, 6}, queue.StatusDeadLettered: {3}, queue.StatusDropped: {4},

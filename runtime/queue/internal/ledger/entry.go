@@ -89,7 +89,7 @@ func (e Entry) Row() queue.Row {
 
 // Info is the entry as a queue.FeatureQueue reports it.
 func (e Entry) Info() queue.JobInfo {
-	return queue.JobInfo{Row: e.Row(), Status: e.Status.String(), Reason: e.Reason, Since: e.Since}
+	return queue.JobInfo{Row: e.Row(), Digest: e.Digest, Status: e.Status.String(), Reason: e.Reason, Since: e.Since}
 }
 
 // Matches reports whether the entry has the status and the key that a scan asks for.
