@@ -17,6 +17,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/queue/queuetest"
 )
 
 // taskFlow remembers ids for taskWindow, and results for taskRetention.
@@ -340,5 +341,15 @@ func TestTypesAreKeysAndHaveStatistics(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("rows (-want +got):\n%s", diff)
 		}
+	})
+}
+
+func TestAPlainQueueKnowsTheTypeOfADeadLetterAndRedrivesIt(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := startTaskFlow(t, func(o *endpoint.ProducerOptions) { o.Queue = queuetest.WithoutCapabilities(o.Queue) })
+		refs := []queue.JobRef{f.store("typed", "ce-type=bad"), f.store("untyped")}
+		pass(time.Second)
+		gives(t, "types", []string{"bad", ""})(f.producer.JobTypes(t.Context(), refs))
+		failsWith(t, "redriving", f.producer.Redrive(t.Context(), refs[0], "alice"), nil)
 	})
 }

@@ -101,7 +101,7 @@ func (s Service) FindDeadLetters(ctx context.Context, filter DeadLetterFilter, a
 // fails if a review does, because the selection could then be wrong.
 func (s Service) selectDeadLetters(ctx context.Context, filter DeadLetterFilter, letters []jobjson.DeadLetter) ([]jobjson.DeadLetter, error) {
 	if filter.Type != "" {
-		if err := s.readTypes(ctx, letters); err != nil {
+		if err := s.AddTypes(ctx, letters); err != nil {
 			return nil, err
 		}
 	}
@@ -129,7 +129,8 @@ func RefOf(l jobjson.DeadLetter) queue.JobRef {
 	return queue.JobRef{MessageID: l.ID, StoreSeq: l.Sequence}
 }
 
-func (s Service) readTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
+// AddTypes gives dead letters their types.
+func (s Service) AddTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
 	refs := make([]queue.JobRef, len(letters))
 	for i, letter := range letters {
 		refs[i] = RefOf(letter)
@@ -139,14 +140,6 @@ func (s Service) readTypes(ctx context.Context, letters []jobjson.DeadLetter) er
 		letters[i].Type = types[i]
 	}
 	return err
-}
-
-// AddTypes gives dead letters their types, unless the queue knows no types.
-func (s Service) AddTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
-	if err := s.readTypes(ctx, letters); !errors.Is(err, errors.ErrUnsupported) {
-		return err
-	}
-	return nil
 }
 
 // DescribeDeadLetter gives a dead letter of FindDeadLetter its type, and the reason that the caller may read.
