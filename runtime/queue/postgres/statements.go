@@ -62,8 +62,8 @@ const hasUID = `uid || '' = $2`
 const selectLocked = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret FROM $S.flows WHERE ` + hasUID + ` AND `
 
 // insertIDs inserts the default tombstones of new jobs.
-const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, uncounted, stored_at, sum, message_id, digest{{, details|}})
-	SELECT $1::integer, u.seq, 3, true, 0, 0, u.at, u.sum, u.id, u.digest{{, nullif(u.details, '')|}}
+const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, uncounted, stored_at, sum, message_id, digest, details)
+	SELECT $1::integer, u.seq, 3, true, 0, 0, u.at, u.sum, u.id, u.digest, nullif(u.details, '')
 	FROM unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[], $7::bytea[]) AS u (seq, at, sum, id, digest, details)`
 
 // serverTime is the clock of all producers, so that clock skew cannot affect a deduplication window.
