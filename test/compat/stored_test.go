@@ -155,14 +155,15 @@ func (r *run) expectSchedules(f *flow) {
 	}
 }
 
-// repeatable leaves out the events that 0.1.0 parsed differently: those with a quoted header, and
-// those with Base64 data but no content type.
+// repeatable leaves out what 0.1.0 digested differently: jobs with options, events with a quoted
+// header, and events with Base64 data but no content type.
 func (s sample) repeatable(f *flow) []*submission {
 	if s.release != "0.1.0" {
 		return f.Submissions
 	}
-	return slices.DeleteFunc(slices.Clone(f.Submissions), func(event *submission) bool {
-		return strings.Contains(event.ID, "-quoted") || strings.HasSuffix(event.ID, "-base64")
+	return slices.DeleteFunc(slices.Clone(f.Submissions), func(job *submission) bool {
+		hasOptions := job.Header.Get("Workpulling-Key") != ""
+		return hasOptions || strings.Contains(job.ID, "-quoted") || strings.HasSuffix(job.ID, "-base64")
 	})
 }
 
