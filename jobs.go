@@ -156,7 +156,7 @@ func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation,
 	ctx, release := c.life.bound(ctx)
 	defer release()
 	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: protocol.ClipReason(reason)})
-	return Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold()}, callError(ctx, err)
+	return Cancellation{Cancelled: response.GetCancelled()}, callError(ctx, err)
 }
 
 // ForceCancel is Cancel, and applies the pool's hang policy to a running handler at once. It needs the
@@ -166,7 +166,7 @@ func (c jobClient) ForceCancel(ctx context.Context, id, reason string) (Cancella
 	ctx, release := c.life.bound(ctx)
 	defer release()
 	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: protocol.ClipReason(reason), Force: true})
-	done := Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold(), HangPolicy: response.GetHangPolicy()}
+	done := Cancellation{Cancelled: response.GetCancelled(), HangPolicy: response.GetHangPolicy()}
 	if err == nil && !done.Cancelled && done.HangPolicy == "" {
 		return done, fmt.Errorf("%w by this producer: its release is too old, so it cancelled the job without force; upgrade it", ErrUnsupported)
 	}
@@ -372,7 +372,7 @@ type KeyStatus struct {
 type Cancellation struct {
 	// Cancelled is false while a worker may still run the job, which can then succeed.
 	Cancelled bool
-	// HandlerNotTold is set if that worker does not support cancelling.
+	// HandlerNotTold is always false, because every worker supports cancelling.
 	HandlerNotTold bool
 	// HangPolicy is "Restart" or "Disconnect" if ForceCancel applied it. After "Disconnect" the handler
 	// may still run.

@@ -182,8 +182,7 @@ func (o observation) reportCovers(source string, p flowstate.Problem) bool {
 	if o.report == nil || !slices.ContainsFunc(o.report.Sources, func(s Source) bool { return s.Name == source }) {
 		return false
 	}
-	unapplied := p.Reason == v1alpha1.ReasonSettingNotApplied || p.Reason == v1alpha1.ReasonProducerOutdated
-	if !unapplied || p.Severity != v1alpha1.SeverityWarning {
+	if p.Reason != v1alpha1.ReasonSettingNotApplied || p.Severity != v1alpha1.SeverityWarning {
 		return true
 	}
 	return slices.ContainsFunc(o.report.Problems, func(other flowstate.Problem) bool { return other.Message() == p.Message() })

@@ -51,7 +51,7 @@ type Cancellation struct {
 	// Cancelled jobs are over. Requested ones still run, and may succeed.
 	Cancelled int `json:"cancelled"`
 	Requested int `json:"requested"`
-	// HandlerNotTold is set if the job's worker does not support cancelling. Only Cancel reports it.
+	// HandlerNotTold is always false, because every worker supports cancelling.
 	HandlerNotTold bool `json:"handlerNotTold,omitempty"`
 	// Restarted and Disconnected count the jobs to which ForceCancel applied that hang policy. The
 	// handler of a disconnected job may still run.
@@ -163,7 +163,7 @@ func (f *Flow) ForceCancel(ctx context.Context, id, reason string) (Cancellation
 func cancellationOf(job jobjson.Cancellation) Cancellation {
 	done := Cancellation{Cancelled: 1}
 	if job.CancelRequested {
-		done = Cancellation{Requested: 1, HandlerNotTold: job.HandlerNotTold}
+		done = Cancellation{Requested: 1}
 	}
 	if job.HandlerMayStillRun {
 		done.Disconnected = 1

@@ -38,14 +38,14 @@ const (
 	// ConditionHasStrandedJobs is True when the store holds unfinished jobs under
 	// the flow's namespace and name but another queue id.
 	ConditionHasStrandedJobs = "HasStrandedJobs"
+	// ConditionFeaturesSupported is False when a runtime is older than the operator
+	// supports, or ignores a field of the spec. The message holds the command that
+	// updates it.
+	ConditionFeaturesSupported = "FeaturesSupported"
 )
 
 // Condition types of a flow (present only while its spec needs them)
 const (
-	// ConditionFeaturesSupported is False when an older runtime or database schema
-	// ignores spec.keys, limits, results, callback or wakeAheadSeconds. The message
-	// holds the command that updates it.
-	ConditionFeaturesSupported = "FeaturesSupported"
 	// ConditionHasBlockedKeys is True when the jobs of a strictly ordered key wait
 	// behind a dead letter.
 	ConditionHasBlockedKeys = "HasBlockedKeys"
@@ -341,8 +341,7 @@ const (
 	// ReasonTokensUnverifiable: the API server neither serves its public keys nor reviews
 	// tokens for the producer. Grant one of the two.
 	ReasonTokensUnverifiable = "TokensUnverifiable"
-	// ReasonVerificationUnknown: the producer has not reported how it verifies tokens, or
-	// is too old to report it.
+	// ReasonVerificationUnknown: the producer has not reported how it verifies tokens.
 	ReasonVerificationUnknown = "VerificationUnknown"
 )
 
@@ -490,19 +489,15 @@ const (
 const (
 	// ReasonFeaturesSupported: the producers and the bound workers support the spec.
 	ReasonFeaturesSupported = "FeaturesSupported"
-	// ReasonProducerOutdated: the producer ignores fields of the spec. Ready is False
-	// with this reason, although jobs are still stored and run. On a source: the
-	// producer of its flow predates sources, or a field of spec.readAhead.
+	// ReasonProducerOutdated: the producer is of a release before 0.7, or ignores
+	// fields of the spec. Ready is False with this reason, although the producer keeps
+	// running.
 	ReasonProducerOutdated = "ProducerOutdated"
-	// ReasonQueueOutdated: the producer could not extend the tables of a PostgreSQL
-	// queue; its log says why. Fix that and restart it. Ready is False with this
-	// reason, although jobs are still stored and run.
-	ReasonQueueOutdated = "QueueOutdated"
 	// ReasonStandbyOutdated: a standby would ignore fields of the spec after a
 	// takeover. Also a reason of Ready, which stays True.
 	ReasonStandbyOutdated = "StandbyOutdated"
-	// ReasonWorkersOutdated: some workers return no results, so their jobs are
-	// confirmed without one. Also a reason of Ready, which stays True.
+	// ReasonWorkersOutdated: some workers ignore fields of the spec. Also a
+	// reason of Ready, which stays True.
 	ReasonWorkersOutdated = "WorkersOutdated"
 )
 
@@ -589,10 +584,6 @@ const (
 	// ReasonWaitTargetUnmet: the pool scales, but jobs cannot start within
 	// spec.autoscaling.targetWaitSeconds. The message says why, and what to change.
 	ReasonWaitTargetUnmet = "WaitTargetUnmet"
-	// ReasonWaitTargetIgnored: a producer's runtime does not measure
-	// jobs, so the pool scales as without spec.autoscaling.targetWaitSeconds. Update
-	// the flow's runtime.
-	ReasonWaitTargetIgnored = "WaitTargetIgnored"
 	// ReasonAsleep: the pool has no workers, and the first job that waits in one of its
 	// flows wakes it. The message names suspended flows, which cannot wake it.
 	ReasonAsleep = "Asleep"

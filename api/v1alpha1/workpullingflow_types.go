@@ -722,9 +722,9 @@ type LivenessSpec struct {
 // the live numbers.
 type WorkPullingFlowStatus struct {
 	// conditions are Ready, ProducerAvailable, QueueAvailable, WorkersBound,
-	// DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs.
-	// FeaturesSupported, HasBlockedKeys and CallbackFailing appear if the spec uses those
-	// features.
+	// DeliveryFailed, DeliveryStalled, HasDeadLetters, HasStrandedJobs and
+	// FeaturesSupported. HasBlockedKeys and CallbackFailing appear if the spec uses
+	// those features.
 	//
 	// +optional
 	// +listType=map

@@ -12,7 +12,6 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/internal/conditions"
-	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -133,13 +132,11 @@ func (o *observation) hasDeadLetters() conditions.Condition {
 func (o *observation) deliveryStalled() conditions.Condition {
 	const kind = v1alpha1.ConditionDeliveryStalled
 	first := o.state().First(kind, o.stats.Stats)
-	switch s := o.stats.Stats; {
-	case s == nil:
+	switch {
+	case o.stats.Stats == nil:
 		return o.unreported(kind)
 	case first.Severity == v1alpha1.SeverityError:
 		return conditions.TrueWith(kind, first)
-	case flowstate.Startable(s) > 0 && o.allPaused(): // older producers send no message
-		return conditions.TrueWith(kind, flowstate.New(v1alpha1.ReasonJobsStalled, "every bound worker is paused: "+pausedNote(s.PausedRevisions), ""))
 	case first.Found():
 		return conditions.FalseBecause(kind, first)
 	}

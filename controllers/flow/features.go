@@ -8,19 +8,23 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/controllers/internal/conditions"
-	"github.com/workpulling/workpulling/controllers/internal/features"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/runtime/protocol"
-	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// features returns those in use that the producer's report can confirm.
-func (o *observation) features() []features.Feature {
-	return slices.DeleteFunc(features.Used(&o.flow.Spec, o.pools...), features.Feature.PoolOnly)
+// leveledField is a field of a spec that a runtime below some protocol.Level ignores.
+type leveledField struct {
+	name  string
+	level int32
+	// needsWorkers is set if the bound workers must have the level too.
+	needsWorkers bool
+	used         func(*observation) bool
 }
 
+// leveledFields has a row for each field that a supported release ignores, if that could lose a job or
+// give a wrong result. Release 0.7 knows every field.
+var leveledFields []leveledField
+
 // featureConditions returns the conditions that the spec calls for, and the types of the others.
-// A flow that uses no such feature keeps the conditions that it had in the first release.
 func (o *observation) featureConditions() (present []conditions.Condition, absent []string) {
 	add := func(needed bool, c conditions.Condition) {
 		if needed {
@@ -30,7 +34,7 @@ func (o *observation) featureConditions() (present []conditions.Condition, absen
 		}
 	}
 	spec := &o.flow.Spec
-	add(len(o.features()) > 0, o.featuresSupported())
+	present = append(present, o.featuresSupported())
 	add(spec.Keys != nil && spec.Keys.Ordering == v1alpha1.OrderingStrict, o.hasBlockedKeys())
 	add(spec.Callback.URL != "", o.callbackFailing())
 	return present, absent
@@ -38,36 +42,31 @@ func (o *observation) featureConditions() (present []conditions.Condition, absen
 
 func (o *observation) featuresSupported() conditions.Condition {
 	const kind = v1alpha1.ConditionFeaturesSupported
-	used, s := o.features(), o.stats.Stats
-	switch {
-	case len(used) == 0:
-		return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
-	case !flowstats.Loaded(s): // the capabilities include the queue's, which a load tells
+	s := o.stats.Stats
+	if s.GetLevel() == 0 && !flowstats.Loaded(s) { // only its counts tell 0.7 from an older release
 		return o.unreported(kind)
 	}
-	announced := protocol.CapabilitiesOf(s.Capabilities)
-	queueLacks := ignored(used, func(f features.Feature) bool { return announced.Has(f.Queue) })
-	switch fields := ignoredByProducer(used, s); {
-	case queueLacks != "" && s.Jobs != nil: // the runtime is not that of the first release
-		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonQueueOutdated,
-			"the queue does not support "+queueLacks+", because its tables could not be extended",
-			fmt.Sprintf("remove the cause that the producer's log gives, then run `kubectl delete pod -n %s %s`", o.flow.Namespace, s.PodName)))
-	case fields != "":
+	if s.GetLevel() == 0 && len(s.GetJobs().GetWaits()) == 0 {
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
+			"the producer runs a runtime before 0.7, which this operator does not support", o.producerUpdate()))
+	}
+	if fields := o.ignoredAt(s.Level, leveledFields); fields != "" {
 		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
 			"the producer runs an older runtime that ignores "+fields, o.producerUpdate()))
 	}
 	for _, standby := range o.stats.Standbys {
-		if fields := ignoredByProducer(used, standby); fields != "" {
+		if fields := o.ignoredAt(standby.Level, leveledFields); fields != "" {
 			return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonStandbyOutdated, fmt.Sprintf(
 				"standby %s runs an older runtime that would ignore %s after a takeover", standby.PodName, fields), o.producerUpdate()))
 		}
 	}
+	ofWorkers := slices.DeleteFunc(slices.Clone(leveledFields), func(f leveledField) bool { return !f.needsWorkers })
 	var pools []string
 	var fields string
 	for _, w := range s.Workers {
-		has := protocol.CapabilitiesOf(w.Capabilities)
-		if missing := ignored(used, func(f features.Feature) bool { return has.Has(f.Workers) }); missing != "" {
-			pools, fields = append(pools, w.Pool), missing
+		if ignored := o.ignoredAt(w.Level, ofWorkers); ignored != "" {
+			pools = append(pools, w.Pool)
+			fields = ignored
 		}
 	}
 	if len(pools) > 0 {
@@ -77,19 +76,15 @@ func (o *observation) featuresSupported() conditions.Condition {
 	return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
 }
 
-func ignoredByProducer(used []features.Feature, s *protocolv1.FlowStats) string {
-	return ignored(used, func(f features.Feature) bool { return f.SupportedBy(s) })
-}
-
-// ignored names the fields that are not supported. Empty means none.
-func ignored(used []features.Feature, supported func(features.Feature) bool) string {
-	var fields []string
-	for _, f := range used {
-		if !supported(f) {
-			fields = append(fields, f.Field)
+// ignoredAt names those of the fields that are in use and need a higher level. Empty means none.
+func (o *observation) ignoredAt(level int32, fields []leveledField) string {
+	var names []string
+	for _, f := range fields {
+		if level < f.level && f.used(o) {
+			names = append(names, f.name)
 		}
 	}
-	return strings.Join(fields, ", ")
+	return strings.Join(names, ", ")
 }
 
 // producerUpdate says how the producer pods get the operator's current runtime.

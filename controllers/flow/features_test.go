@@ -18,13 +18,22 @@ func withFeatures() *observation {
 	o := serving()
 	o.flow.Spec.Keys = &v1alpha1.KeysSpec{Ordering: v1alpha1.OrderingStrict}
 	o.flow.Spec.Results, o.flow.Spec.Callback = &v1alpha1.ResultsSpec{}, v1alpha1.CallbackSpec{URL: "http://shop.test/"}
-	s := o.stats.Stats
-	s.Jobs, s.Capabilities, s.Workers[0].Capabilities = &protocolv1.JobCounts{}, protocol.AllCapabilities.Names(), protocol.AllCapabilities.Names()
+	o.stats.Stats.Jobs = &protocolv1.JobCounts{}
 	return o
 }
 
 func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
-	firstRelease := func(o *observation) { o.stats.Stats.Capabilities, o.stats.Stats.Jobs = nil, nil }
+	table := leveledFields
+	leveledFields = []leveledField{
+		{name: "spec.limits", level: protocol.Level, used: func(o *observation) bool { return o.flow.Spec.Limits != nil }},
+		{name: "spec.history", level: protocol.Level, needsWorkers: true, used: func(o *observation) bool { return o.flow.Spec.History.Logs != "" }},
+	}
+	t.Cleanup(func() { leveledFields = table })
+	belowFloor := func(o *observation) { o.stats.Stats.Level = 0 }
+	atFloor := func(o *observation) { o.stats.Stats.Level, o.stats.Stats.Jobs.Waits = 0, []int64{0} }
+	useFields := func(o *observation) {
+		o.flow.Spec.Limits, o.flow.Spec.History.Logs = &v1alpha1.LimitsSpec{}, v1alpha1.SwitchEnabled
+	}
 	for name, c := range map[string]struct {
 		edit func(*observation)
 		// want maps a condition to "status/reason", or to "" if it is absent. text is part of Ready's message.
@@ -43,63 +52,48 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			},
 			want: map[string]string{"Ready": "True/Serving", "DeliveryStalled": "False/NotStalled"},
 		},
-		"a producer of the first release": {
-			edit: firstRelease,
+		"a producer before 0.7": {
+			edit: belowFloor,
 			want: map[string]string{"Ready": "False/ProducerOutdated", "FeaturesSupported": "False/ProducerOutdated", "Stalled": "True/ProducerOutdated"},
-			text: []string{"ignores spec.keys, spec.results, spec.callback;", "loses the jobs", "kubectl patch -n shop wpf orders"},
+			text: []string{"before 0.7", "loses the jobs", "kubectl patch -n shop wpf orders"},
 		},
-		"a producer of the first release that is being replaced": {
-			edit: func(o *observation) { firstRelease(o); o.flow.Spec.Runtime.UpdatePolicy = v1alpha1.UpdateRolling },
+		"a producer before 0.7 that is being replaced": {
+			edit: func(o *observation) { belowFloor(o); o.flow.Spec.Runtime.UpdatePolicy = v1alpha1.UpdateRolling },
 			want: map[string]string{"Ready": "False/ProducerOutdated", "Stalled": "", "Reconciling": "True/ProducerOutdated"},
 		},
 		"a producer that has not loaded its queue": {
-			edit: func(o *observation) { firstRelease(o); o.stats.Stats.State = "Loading" },
+			edit: func(o *observation) { belowFloor(o); o.stats.Stats.State = "Loading" },
 			want: map[string]string{"Ready": "False/QueueLoading", "FeaturesSupported": "Unknown/ProducerSilent"},
 		},
-		"a database whose tables could not be extended": {
-			edit: func(o *observation) { o.stats.Stats.Capabilities, o.stats.Stats.PodName = nil, "orders-producer-0" },
-			want: map[string]string{"Ready": "False/QueueOutdated", "Stalled": "True/QueueOutdated"},
-			text: []string{"does not support spec.keys,", "kubectl delete pod -n shop orders-producer-0"},
+		"a producer and workers of 0.7": {
+			edit: atFloor,
+			want: map[string]string{"Ready": "True/Serving", "FeaturesSupported": "True/FeaturesSupported"},
 		},
-		"a standby of the first release": {
-			edit: func(o *observation) { o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1"}} },
+		"a producer below the level of fields": {
+			edit: func(o *observation) { atFloor(o); useFields(o) },
+			want: map[string]string{"Ready": "False/ProducerOutdated", "FeaturesSupported": "False/ProducerOutdated"},
+			text: []string{"ignores spec.limits, spec.history;"},
+		},
+		"a standby below the level of fields": {
+			edit: func(o *observation) {
+				useFields(o)
+				o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1"}}
+			},
 			want: map[string]string{"Ready": "True/StandbyOutdated", "FeaturesSupported": "False/StandbyOutdated"},
 			text: []string{"standby orders-producer-1"},
 		},
-		"workers of the first release": {
+		"workers below the level of a field": {
 			edit: func(o *observation) {
-				o.stats.Stats.Workers = append(o.stats.Stats.Workers, []*protocolv1.BoundWorker{{Pool: "b"}, {Pool: "a"}, {Pool: "b"}}...)
+				useFields(o)
+				o.stats.Stats.Workers = []*protocolv1.BoundWorker{{Pool: "b"}, {Pool: "a"}, {Pool: "b"}, {Pool: "c", Level: protocol.Level}}
 			},
 			want: map[string]string{"Ready": "True/WorkersOutdated", "FeaturesSupported": "False/WorkersOutdated"},
-			text: []string{"ignores spec.results;", "kubectl patch -n shop wpool a b --type"},
+			text: []string{"ignores spec.history;", "kubectl patch -n shop wpool a b --type"},
 		},
-		"workers of the first release that nothing is asked of": {
-			edit: func(o *observation) { o.stats.Stats.Workers[0].Capabilities, o.flow.Spec.Results = nil, nil },
-			want: map[string]string{"Ready": "True/Serving", "FeaturesSupported": "True/FeaturesSupported"},
-		},
-		"a producer that ignores suspendDispatch": {
-			edit: func(o *observation) { o.flow.Spec.SuspendDispatch = v1alpha1.SwitchEnabled },
-			want: map[string]string{"Ready": "False/ProducerOutdated"},
-			text: []string{"ignores spec.suspendDispatch;"},
-		},
-		"a producer that ignores schedules and the default key": {
-			edit: func(o *observation) {
-				o.flow.Spec.Keys = &v1alpha1.KeysSpec{DefaultKey: v1alpha1.DefaultKeyType}
-				o.flow.Spec.Schedules = []v1alpha1.ScheduleSpec{{Name: "sweep", EverySeconds: 20}}
-			},
-			want: map[string]string{"Ready": "False/ProducerOutdated"},
-			text: []string{"ignores spec.keys.defaultKey, spec.schedules;"},
-		},
-		"a producer that ignores history": {
-			edit: func(o *observation) { o.flow.Spec.History.Inputs = v1alpha1.SwitchEnabled },
-			want: map[string]string{"Ready": "False/ProducerOutdated"},
-			text: []string{"ignores spec.history;"},
-		},
-		"a producer that honours suspendDispatch": {
+		"a suspended dispatch": {
 			edit: func(o *observation) {
 				o.flow.Spec.SuspendDispatch = v1alpha1.SwitchEnabled
 				o.stats.Stats.State = "Suspended"
-				o.stats.Stats.Capabilities = append(o.stats.Stats.Capabilities, "suspend-dispatch")
 			},
 			want: map[string]string{"Ready": "True/Suspended", "FeaturesSupported": "True/FeaturesSupported"},
 			text: []string{"new jobs are stored"},
@@ -109,30 +103,9 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			want: map[string]string{"Ready": "True/KeysBlocked", "HasBlockedKeys": "True/KeysBlocked"},
 			text: []string{"2 keys", "workpulling dead-letters list orders", "deadLetterPolicy"},
 		},
-		"a producer that ignores the newest settings": {
-			edit: func(o *observation) {
-				o.flow.Spec.Keys.MaxJobs, o.flow.Spec.Redelivery.AfterExpiry = 5, v1alpha1.ExpiryDeadLetter
-			},
-			want: map[string]string{"Ready": "False/ProducerOutdated"},
-			text: []string{"ignores spec.keys.maxJobs, spec.redelivery.afterExpiry;"},
-		},
-		"a producer that would pause, and would not report used-up workers": {
-			edit: func(o *observation) {
-				o.flow.Spec.Redelivery.PausePolicy = v1alpha1.PauseNever
-				o.pools = []v1alpha1.WorkerPool{{Spec: v1alpha1.WorkerPoolSpec{MaxJobsPerWorker: 1}}}
-			},
-			want: map[string]string{"Ready": "False/ProducerOutdated"},
-			text: []string{"ignores spec.redelivery.pausePolicy, a pool's spec.maxJobsPerWorker;"},
-		},
-		"a producer that never pauses": {
-			edit: func(o *observation) {
-				o.flow.Spec.Redelivery.PausePolicy, o.stats.Stats.JudgesWorkers = v1alpha1.PauseNever, true
-			},
-			want: map[string]string{"FeaturesSupported": "True/FeaturesSupported"},
-		},
 		"a full key": {
 			edit: func(o *observation) {
-				o.flow.Spec.Keys.MaxJobs, o.stats.Stats.LimitsKeysAndRetries, o.stats.Stats.Jobs.FullKeys = 5, true, 1
+				o.flow.Spec.Keys.MaxJobs, o.stats.Stats.Jobs.FullKeys = 5, 1
 			},
 			want: map[string]string{"FeaturesSupported": "True/FeaturesSupported", "DeliveryStalled": "False/KeysFull"},
 		},
@@ -166,11 +139,10 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 		},
 		"features that were removed again": {
 			edit: func(o *observation) {
-				firstRelease(o)
 				o.flow.Status, _ = makeStatus(o, plan{}, applied{})
 				o.flow.Spec.Keys, o.flow.Spec.Results, o.flow.Spec.Callback.URL = nil, nil, ""
 			},
-			want: map[string]string{"Ready": "True/Serving", "Stalled": "", "FeaturesSupported": "", "HasBlockedKeys": "", "CallbackFailing": ""},
+			want: map[string]string{"Ready": "True/Serving", "HasBlockedKeys": "", "CallbackFailing": ""},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,6 +179,34 @@ func TestStatusCountsJobsOnlyIfTheProducerDoes(t *testing.T) {
 	}
 	o.stats.Stats.Jobs = nil
 	if status, _ := makeStatus(o, plan{}, applied{}); status.Jobs != nil {
-		t.Errorf("a producer of the first release has the counts %+v", status.Jobs)
+		t.Errorf("a producer before 0.7 has the counts %+v", status.Jobs)
+	}
+}
+
+func TestAProducerBelowTheFloorIsLeftRunning(t *testing.T) {
+	o := serving()
+	o.flow.Spec.Runtime.UpdatePolicy = v1alpha1.UpdateOnNextRollout
+	before, err := makePlan(o, Settings{Image: "runtime:0.6"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.set = before.set
+	o.pod.Labels, o.pod.Annotations = o.set.Spec.Template.Labels, o.set.Spec.Template.Annotations
+	o.pods = append(o.pods, *o.pod)
+	o.stats.Stats.Level = 0
+	o.flow.Status, _ = makeStatus(o, before, applied{})
+	if ready := meta.FindStatusCondition(o.flow.Status.Conditions, v1alpha1.ConditionReady); ready.Reason != v1alpha1.ReasonProducerOutdated {
+		t.Fatalf("Ready is %+v", ready)
+	}
+
+	after, err := makePlan(o, Settings{Image: "runtime:0.8"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if how := o.rollout(after.set); how != keep || len(after.replace) > 0 {
+		t.Errorf("the rollout is %v, and %d pods are to be deleted", how, len(after.replace))
+	}
+	if after.configHash != before.configHash {
+		t.Error("the producer's document has changed")
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/controllers/metrics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -93,7 +94,7 @@ func (w *teller) told() (list []string) {
 }
 
 func running(pod string, epoch uint64) *protocolv1.FlowStats {
-	return &protocolv1.FlowStats{PodUid: pod + "-uid", PodName: pod, State: "Running", QueueAvailable: true, Epoch: epoch, Shared: true}
+	return &protocolv1.FlowStats{PodUid: pod + "-uid", PodName: pod, State: "Running", QueueAvailable: true, Epoch: epoch, Shared: true, Level: protocol.Level}
 }
 
 func standbyFenced(pod string, epochs ...uint64) *protocolv1.FlowStats {

@@ -49,11 +49,7 @@ func (o *observation) countAcceptedLoss(status *v1alpha1.WorkPullingFlowStatus) 
 	current := loss != nil && loss.RecoverNonce == o.stats.Stats.RecoverNonce
 	if current && (last == nil || last.RecoverNonce != loss.RecoverNonce) {
 		status.LastLoss = &v1alpha1.LossStatus{RecoverNonce: loss.RecoverNonce, Jobs: loss.Jobs, Message: conditions.Truncate(loss.Message)}
-		// A CRD of an earlier release drops position and lastLoss. The total would then never stop rising.
-		if status.Position != nil {
-			total += loss.Jobs
-		}
-		total = max(total, loss.Jobs)
+		total += loss.Jobs
 	}
 	status.LostJobs = &total
 }

@@ -16,7 +16,7 @@ import (
 
 func TestStatusShowsEveryProblem(t *testing.T) {
 	for _, report := range problemtest.TroubledReports() {
-		report.Stats.Capabilities = protocol.AllCapabilities.Names()
+		report.Stats.Level = protocol.Level
 		o := serving().reporting(report.Stats)
 		o.flow.Spec.Keys = &v1alpha1.KeysSpec{Ordering: v1alpha1.OrderingStrict}
 		o.flow.Spec.Callback.URL = "http://receiver"

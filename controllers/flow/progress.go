@@ -14,7 +14,7 @@ import (
 
 // progress returns Reconciling or Stalled, or the zero Condition for a flow that matches its spec.
 func (o *observation) progress(p plan, ready, failed conditions.Condition) conditions.Condition {
-	halted := ready.Reason == v1alpha1.ReasonQueueForeign || ready.Reason == v1alpha1.ReasonQueueOutdated ||
+	halted := ready.Reason == v1alpha1.ReasonQueueForeign ||
 		ready.Reason == v1alpha1.ReasonProducerOutdated && o.flow.Spec.Runtime.UpdatePolicy != v1alpha1.UpdateRolling ||
 		ready.Reason == failed.Reason && failed.Status == metav1.ConditionTrue && failed.Reason != v1alpha1.ReasonLoadFailed
 	readyPods := len(slices.DeleteFunc(slices.Clone(o.pods), func(pod corev1.Pod) bool { return !podhealth.IsReady(&pod) }))

@@ -29,6 +29,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -49,7 +50,7 @@ func replicated() *observation {
 		flow: builders.MakeFlow("orders", "shop").PostgreSQL("orders-db", 3).Generation(3).Obj(),
 		pods: []corev1.Pod{producerPod("p-0", true), producerPod("p-1", true), producerPod("p-2", true)},
 	}
-	o.reporting(&protocolv1.FlowStats{PodUid: "p-1-uid", State: "Running", QueueAvailable: true, Epoch: 4, Shared: true, Workers: []*protocolv1.BoundWorker{{PodUid: "w"}}})
+	o.reporting(&protocolv1.FlowStats{PodUid: "p-1-uid", State: "Running", Level: protocol.Level, QueueAvailable: true, Epoch: 4, Shared: true, Workers: []*protocolv1.BoundWorker{{PodUid: "w"}}})
 	o.stats.Standbys = []*protocolv1.FlowStats{standby("p-0"), standby("p-2")}
 	o.choosePod()
 	return o

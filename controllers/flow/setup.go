@@ -78,8 +78,7 @@ var poolUseChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool 
 	before, isPool := e.ObjectOld.(*v1alpha1.WorkerPool)
 	after, isPoolToo := e.ObjectNew.(*v1alpha1.WorkerPool)
 	return isPool && isPoolToo && (!slices.Equal(before.Spec.Flows, after.Spec.Flows) ||
-		before.ServiceAccount() != after.ServiceAccount() || (before.DesiredReplicas() == 0) != (after.DesiredReplicas() == 0) ||
-		before.Spec.MaxJobsPerWorker != after.Spec.MaxJobsPerWorker)
+		before.ServiceAccount() != after.ServiceAccount() || (before.DesiredReplicas() == 0) != (after.DesiredReplicas() == 0))
 }}
 
 func flowOfProducer(_ context.Context, obj client.Object) []reconcile.Request {

@@ -195,7 +195,7 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 	case tokens.Status == metav1.ConditionFalse:
 		tokens.Type = kind
 		return tokens
-	case features.Reason == v1alpha1.ReasonProducerOutdated, features.Reason == v1alpha1.ReasonQueueOutdated:
+	case features.Reason == v1alpha1.ReasonProducerOutdated:
 		return conditions.FalseBecause(kind, features.AsProblem())
 	case o.suspendedBy() != "":
 		return conditions.True(kind, v1alpha1.ReasonServing, "suspending: "+notTaken+", and goes on until then")

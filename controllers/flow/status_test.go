@@ -22,6 +22,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -42,7 +43,9 @@ func podWith(ready bool) *corev1.Pod {
 
 func serving() *observation {
 	o := &observation{flow: builders.MakeFlow("orders", "shop").Memory().Generation(3).Obj(), pod: podWith(true)}
-	return o.reporting(&protocolv1.FlowStats{State: "Running", QueueAvailable: true, Epoch: 4, Workers: []*protocolv1.BoundWorker{{PodUid: "w"}}})
+	return o.reporting(&protocolv1.FlowStats{
+		State: "Running", Level: protocol.Level, QueueAvailable: true, Epoch: 4, Workers: []*protocolv1.BoundWorker{{PodUid: "w"}},
+	})
 }
 
 func TestConditions(t *testing.T) {

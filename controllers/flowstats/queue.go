@@ -12,7 +12,7 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// QueueID is the id of the queue that a report is about. Older producers use the flow's UID.
+// QueueID is the id of the queue that a report is about. Without one, it is the flow's UID.
 func QueueID(s *protocolv1.FlowStats) string { return cmp.Or(s.GetQueueId(), s.GetFlowUid()) }
 
 // Loaded reports whether s is current enough to act on, as a deletion does. Counts from before a

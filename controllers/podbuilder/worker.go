@@ -12,7 +12,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/controllers/internal/features"
 	"github.com/workpulling/workpulling/controllers/internal/mesh"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -55,7 +54,6 @@ func (b Builder) WorkerPod(pool *v1alpha1.WorkerPool, name string) (*corev1.Pod,
 	pod.Annotations[mesh.IstioExcludedPorts] = strconv.Itoa(runtimeconfig.PortTransport)
 	maps.Copy(pod.Annotations, template.Annotations)
 	pod.Annotations[v1alpha1.AnnotationRuntimeRevision] = runtimeRevision
-	pod.Annotations[features.Annotation] = features.OfNewWorkers
 	pod.Annotations[v1alpha1.AnnotationLease] = v1alpha1.LeaseRequired
 	pod.Annotations[v1alpha1.AnnotationFlows] = strings.Join(slices.Sorted(slices.Values(pool.Spec.Flows)), separator)
 

@@ -120,7 +120,7 @@ func (o *observation) judgeFlow(flow observedFlow) verdict {
 		return verdictPassed
 	case oldFailed >= outageJobs, oldFailed >= failed && (failed > 1 || oneBadJob):
 		return verdictShared
-	case proven, flow.counting() && !flow.stats.Stats.GetReportsRevisions():
+	case proven:
 		return verdictPassed
 	case !o.revisionChanged() && slices.Contains(status.FailingFlows, flow.name): // a producer forgets
 		return verdictFailing
@@ -142,7 +142,7 @@ func (o *observation) judgeWithoutOutcome(flow observedFlow, steady bool) verdic
 		return slices.ContainsFunc(served, func(w Worker) bool { return podhealth.ReadinessUnchangedSince(w.pod, o.now.Add(-d)) })
 	}
 	operatorRestarted := flow.stats.Stats == nil && flow.reconnecting && o.pool.Status.Registered != nil
-	producerRestarts := flow.stats.Stats.GetReportsRevisions() && !readyFor(progressDeadline)
+	producerRestarts := flow.stats.Stats != nil && !readyFor(progressDeadline)
 	switch {
 	case len(served) == 0: // the rollout waits for readiness anyway
 		return verdictPassed

@@ -46,7 +46,6 @@ func TestVerdicts(t *testing.T) {
 		"two jobs that both fail":      {&revisionRecord{FailedJobs: 2}, 2, nil, verdictShared},
 		"an outage":                    {&revisionRecord{}, 10, nil, verdictShared},
 		"a repair":                     {&revisionRecord{Succeeded: true}, 10, nil, verdictPassed},
-		"an old producer":              {&revisionRecord{}, 0, func(o *observation) { o.flows[0].stats.Stats.ReportsRevisions = false }, verdictPassed},
 		"a lost producer":              {&revisionRecord{}, 0, func(o *observation) { o.flows[0].stats.Connected = false }, verdictAwaitsReport},
 		"a restarted producer": {&revisionRecord{Steady: true}, 0, func(o *observation) {
 			o.pool.Status.UpdateRevision, o.pool.Status.FailingFlows = newest, []string{"orders"}
@@ -65,7 +64,7 @@ func TestVerdicts(t *testing.T) {
 		o.snapshot.Workers[0].pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, LastTransitionTime: metav1.NewTime(o.now.Add(-canaryTime))}}
 		tc.record.Pool, tc.record.Revision = "packers", newest
 		o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{
-			ReportsRevisions: true, Revisions: []*revisionRecord{tc.record, {Pool: "packers", Revision: oldest, FailedJobs: tc.oldFailed}},
+			Revisions: []*revisionRecord{tc.record, {Pool: "packers", Revision: oldest, FailedJobs: tc.oldFailed}},
 		}}
 		if tc.change != nil {
 			tc.change(o)
@@ -141,7 +140,7 @@ func TestFailingJobsBringNoRevisionBack(t *testing.T) {
 func TestTheFirstOutcomeJudgesADeployToAnIdlePool(t *testing.T) {
 	for succeeded, want := range map[bool]string{false: "False RevisionPaused", true: "True WorkersUpdated"} {
 		s := newGPUSite(t, 9, 1)
-		s.r.Stats.Accept(named("orders"), &protocolv1.FlowStats{PodUid: "producer", ReportsRevisions: true})
+		s.r.Stats.Accept(named("orders"), &protocolv1.FlowStats{PodUid: "producer"})
 		s.want("good")
 		s.image("packers", "new")
 		s.want("new")
@@ -186,7 +185,7 @@ func (s *gpuSite) reportRevisions(record *revisionRecord, oldFailed uint32) {
 	record.Pool, record.Revision = "packers", status.UpdateRevision
 	s.r.Stats = flowstats.NewRegistry(s.clock, time.Second)
 	s.r.Stats.Accept(named("orders"), &protocolv1.FlowStats{
-		PodUid: "producer", BacklogJobs: 9, ReportsRevisions: true,
+		PodUid: "producer", BacklogJobs: 9,
 		Revisions: []*revisionRecord{{Pool: "packers", Revision: status.LastGoodRevision, FailedJobs: oldFailed}, record},
 	})
 }

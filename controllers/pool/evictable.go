@@ -42,14 +42,11 @@ func (t *evictionTracker) refill(now time.Time) int {
 func evictableOf(pod *corev1.Pod) Evictable {
 	value, annotated := pod.Annotations[v1alpha1.AnnotationSafeToEvict]
 	_, ours := pod.Annotations[v1alpha1.AnnotationEvictable]
-	_, karpenter := pod.Annotations[podbuilder.AnnotationDoNotDisrupt]
 	switch {
 	case !annotated:
 		return EvictableUnsaid
 	case !ours:
 		return EvictableForeign
-	case Evictable(value) == EvictableNo && !karpenter:
-		return EvictableUnsaid // an earlier release marked it for the Cluster Autoscaler alone
 	}
 	return Evictable(value)
 }

@@ -281,14 +281,6 @@ func TestWhatATemplateSaysToAutoscalersIsKept(t *testing.T) {
 	}
 }
 
-func TestAWorkerOfAnEarlierReleaseIsMarkedForKarpenterToo(t *testing.T) {
-	pod := &corev1.Pod{}
-	pod.Annotations = map[string]string{v1alpha1.AnnotationSafeToEvict: "false", v1alpha1.AnnotationEvictable: v1alpha1.EvictableMaintained}
-	if got := (activity{}).evictable(evictableOf(pod), true, time.Unix(1e9, 0)); got != EvictableNo {
-		t.Errorf("the busy worker is to say %q", got)
-	}
-}
-
 // In any order of jobs, no worker changes more often than once in five minutes and back.
 func TestMarksDoNotFlap(t *testing.T) {
 	for seed := range uint64(200) {

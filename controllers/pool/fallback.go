@@ -99,8 +99,8 @@ func (o *observation) lastGoodRevision() string {
 	return cmp.Or(good, goodRevisionBeforeUpgrade(status))
 }
 
-// previousGoodRevision returns status.previousGoodRevision. Without a producer that reports on
-// revisions, a success would go unnoticed.
+// previousGoodRevision returns status.previousGoodRevision. Without a producer's report,
+// a success would go unnoticed.
 func (o *observation) previousGoodRevision() string {
 	s := o.snapshot
 	status := &o.pool.Status
@@ -109,7 +109,7 @@ func (o *observation) previousGoodRevision() string {
 		// Only a last good revision that is the newest, and has finished no job, needs one to fall back on.
 	case s.lastGood == status.LastGoodRevision:
 		return status.PreviousGoodRevision
-	case slices.ContainsFunc(o.flows, func(flow observedFlow) bool { return flow.stats.Stats.GetReportsRevisions() }):
+	case slices.ContainsFunc(o.flows, func(flow observedFlow) bool { return flow.stats.Stats != nil }):
 		return status.LastGoodRevision
 	}
 	return ""

@@ -18,7 +18,6 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/children"
 	"github.com/workpulling/workpulling/controllers/internal/conditions"
-	"github.com/workpulling/workpulling/controllers/internal/features"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
@@ -210,7 +209,6 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, state *p
 		Counted:  pod.Labels[v1alpha1.LabelPoolUID] == string(pool.UID),
 		Draining: draining, AskedFor: askedFor, Evictable: evictableOf(pod), pod: pod, node: workerNode{name: pod.Spec.NodeName},
 	}
-	w.defects.lacksFeature = features.WorkerLacks(pool, pod.Annotations)
 	w.markedFor.rollout = isRolloutCause(pod.Annotations[v1alpha1.AnnotationDraining])
 	w.Mislabelled = !w.Counted || !labels.SelectorFromSet(permanentLabels(pool, pod)).Matches(labels.Set(pod.Labels))
 	if w.leaving() {

@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 	"github.com/workpulling/workpulling/controllers/panics"
 	"github.com/workpulling/workpulling/controllers/workercontrol"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -25,7 +23,7 @@ func (r *Reconciler) observeWork(ctx context.Context, o *observation, state *poo
 	selected := o.snapshot.Workers
 	if state.cacheTrusted && !o.snapshot.releaseDue {
 		busy, _ := o.busyWorkers()
-		selected = slices.Concat(workersToQuery(o.snapshot, busy), state.cordons.due(selected, o.now), o.idleBehindReleasedProducer())
+		selected = slices.Concat(workersToQuery(o.snapshot, busy), state.cordons.due(selected, o.now))
 	}
 	r.queryWorkers(ctx, o, state, selected)
 	if plan := MakePlan(o.snapshot); plan.startsDrain() {
@@ -69,7 +67,6 @@ func (r *Reconciler) queryWorkers(ctx context.Context, o *observation, state *po
 			if err == nil {
 				w.Work = workOf(status)
 				w.configHash = status.GetConfigHash()
-				w.replace = cmp.Or(w.replace, reportedCauses[protocol.ReplaceCause(status.GetReplace())])
 			} else if grpcstatus.Code(err) == codes.DeadlineExceeded {
 				timedOut.Store(true)
 			}

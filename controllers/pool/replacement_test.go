@@ -218,17 +218,6 @@ func TestAReplacedWorkerStaysDrainedWithoutAReport(t *testing.T) {
 	}
 }
 
-func TestAWorkerThatAsksIsFoundBehindAReleasedProducer(t *testing.T) {
-	s, c := siteWithSidecars(t, 2)
-	c.asking = s.pods()[0].UID
-	s.r.Stats.Accept(types.NamespacedName{Namespace: "shop", Name: "orders"}, &protocolv1.FlowStats{BacklogJobs: 5, Workers: []*protocolv1.BoundWorker{
-		{PodUid: string(c.asking)}, {PodUid: string(s.pods()[1].UID), InFlight: 1},
-	}})
-	s.clock.Step(resyncPeriod)
-	s.settle("packers")
-	s.wantPods("packers-02", "packers-03")
-}
-
 func TestSingleUseWorkersAreNoFailures(t *testing.T) {
 	testkit.Long(t)
 	s, c := siteWithSidecars(t, 3)

@@ -249,12 +249,6 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	if s.FollowLoad || s.TargetWait > 0 {
 		reports.observeWaits(pool.Name, s, &o)
 	}
-	if s.TargetWait > 0 {
-		d.Target.Problem = reports.unmeasured()
-	}
-	if d.Target.Problem.Found() {
-		s.TargetWait = 0
-	}
 	decision := t.planner.Plan(s, o)
 	if s.TargetWait > 0 {
 		d.Target = t.status.update(decision, s, o)

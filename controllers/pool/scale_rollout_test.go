@@ -49,7 +49,7 @@ func isDraining(pod *corev1.Pod) bool { return pod.Annotations[v1alpha1.Annotati
 // step lets some time pass, in which the producer reports and the pool is reconciled.
 func (l *longJobs) step(d time.Duration, edit func(*protocolv1.BoundWorker)) {
 	l.clock.Step(d)
-	report := &protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateRunning, CountsExecutions: true}
+	report := &protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateRunning}
 	for _, pod := range l.pods() {
 		if pod.Status.Phase != corev1.PodRunning {
 			continue

@@ -1,9 +1,6 @@
 package pool
 
 import (
-	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -22,18 +19,6 @@ const (
 	unmetAfter = 10 * time.Second
 	unmetFor   = time.Minute
 )
-
-// unmeasured describes a flow whose producer gives a wait target nothing to work with.
-func (f flowReports) unmeasured() flowstate.Problem {
-	for _, name := range slices.Sorted(maps.Keys(f)) {
-		if !f[name].CountsExecutions {
-			return flowstate.Warning(v1alpha1.ReasonWaitTargetIgnored,
-				fmt.Sprintf("the producer of flow %q is too old to measure jobs for spec.autoscaling.targetWaitSeconds, so each job gets a slot", name),
-				"replace it by setting the flow's spec.runtime.updatePolicy to Rolling, with a Memory queue only while that is empty")
-		}
-	}
-	return flowstate.Problem{}
-}
 
 // observeWaits adds to o what the reports say of why jobs wait. Without a target, every waiting job is late.
 func (f flowReports) observeWaits(pool string, s sizing.Settings, o *sizing.Observation) {

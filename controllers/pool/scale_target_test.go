@@ -63,8 +63,7 @@ func shortJobs(submitted, ended int64) *protocolv1.FlowStats {
 		Jobs:    &protocolv1.JobCounts{WantedSlots: left, Runnable: max(left-1, 0)},
 		Workers: []*protocolv1.BoundWorker{{Pool: "packers", InFlight: int32(held), Started: int32(min(held, 1))}},
 
-		CountsExecutions: true,
-		Executions:       map[string]*protocolv1.Executions{"packers": {Count: uint64(ended), Microseconds: uint64(ended) * 1e6}},
+		Executions: map[string]*protocolv1.Executions{"packers": {Count: uint64(ended), Microseconds: uint64(ended) * 1e6}},
 	}
 }
 
@@ -119,13 +118,8 @@ func TestPoolsThatArePlannedEachSecond(t *testing.T) {
 			report.InFlight, report.Workers[0].InFlight, report.Jobs.WantedSlots, report.OldestBacklogAgeSeconds = 1, 1, 5-second%2, second
 			return report
 		}, 40, result{5, 5, v1alpha1.ReasonAutoscalerActive}},
-		"counts the jobs of a released producer": {nil, func(second int64) *protocolv1.FlowStats {
-			report := burst(second)
-			report.CountsExecutions, report.Executions = false, nil
-			return report
-		}, 200, result{6, 6, v1alpha1.ReasonWaitTargetIgnored}},
 		"keeps its worker while the queue loads": {nil, func(int64) *protocolv1.FlowStats {
-			return &protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateLoading, CountsExecutions: true}
+			return &protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateLoading}
 		}, 400, result{1, 1, v1alpha1.ReasonMetricsUnknown}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/controllers/workercontrol"
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -26,8 +25,6 @@ type fakeSidecars struct {
 	draining map[types.UID]bool
 	// extended is the job that every busy worker names.
 	extended *protocolv1.ExtendedJob
-	// asking is the worker whose handler has asked for a new one.
-	asking types.UID
 	// questions counts the calls of Status.
 	questions int
 }
@@ -38,9 +35,6 @@ func (c *fakeSidecars) Status(_ context.Context, w workercontrol.Target) (*proto
 	c.questions++
 	running, draining := c.running[types.UID(w.PodUID)], c.draining[types.UID(w.PodUID)]
 	status := &protocolv1.WorkerStatus{Running: running, Cordoned: draining, Draining: draining, Drained: draining && running == 0}
-	if types.UID(w.PodUID) == c.asking {
-		status.Replace = uint32(protocol.ReplaceAsked)
-	}
 	if running > 0 {
 		status.ExtendedJob = c.extended
 	}

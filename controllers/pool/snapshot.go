@@ -169,7 +169,6 @@ type workerNode struct {
 // workerDefects are the reasons to replace a worker whatever the update policy says.
 type workerDefects struct {
 	runtimeBlocked bool // its runtime cannot start
-	lacksFeature   bool // its runtime may ignore a setting of the pool
 	revoked        bool // its ServiceAccount was recreated
 }
 
@@ -224,9 +223,9 @@ func (w Worker) finishing() bool {
 func (w Worker) knownIdle() bool { return !w.Started || w.Work != nil && w.Work.InFlight == 0 }
 
 // outdated says whether a rollout has to replace the worker. The update policy does not protect
-// a runtime that cannot start or lacks a needed feature, or a worker whose tokens are revoked.
+// a runtime that cannot start, or a worker whose tokens are revoked.
 func (s Snapshot) outdated(w Worker) bool {
-	rollRuntime := s.RollRuntime || w.defects.runtimeBlocked || w.defects.lacksFeature
+	rollRuntime := s.RollRuntime || w.defects.runtimeBlocked
 	return w.Revision != s.Revision || w.defects.revoked || (rollRuntime && w.RuntimeRevision != s.RuntimeRevision)
 }
 

@@ -16,9 +16,6 @@ func (o *observation) keepWorkers() {
 	s := &o.snapshot
 	s.Unrecorded = true
 	s.RollRuntime = false
-	for i := range s.Workers {
-		s.Workers[i].defects.lacksFeature = false
-	}
 	s.Revision = o.pool.Status.UpdateRevision
 	s.Desired = max(s.Desired, count(s.Workers, Worker.live))
 	if o.pool.HasAutoscaling() || o.pool.Spec.ScaleToZero != nil {

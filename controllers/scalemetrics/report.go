@@ -48,7 +48,7 @@ func listen(flow *v1alpha1.WorkPullingFlow, report flowstats.Snapshot, now time.
 }
 
 // expect marks the depth as unknown if the producer does not know one of the flow's sources, because
-// it has not read its new document or is too old for sources.
+// it has not read its new document.
 func (h heard) expect(source *v1alpha1.JobSource) heard {
 	feeds := h.report.GetState() == runtimeconfig.StateRunning && !source.IsSuspended() && h.flow.Spec.Queue.Type != v1alpha1.QueueMemory
 	if feeds && flowstats.Source(h.report, source.Name) == nil {

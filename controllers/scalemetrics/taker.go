@@ -101,6 +101,6 @@ func queuesOnPurpose(pool *v1alpha1.WorkerPool) bool {
 		return false
 	}
 	scaling := meta.FindStatusCondition(pool.Status.Conditions, v1alpha1.ConditionScalingActive)
-	unmet := scaling != nil && (scaling.Reason == v1alpha1.ReasonWaitTargetUnmet || scaling.Reason == v1alpha1.ReasonWaitTargetIgnored)
+	unmet := scaling != nil && scaling.Reason == v1alpha1.ReasonWaitTargetUnmet
 	return !unmet || pool.DesiredReplicas() < spec.MaxReplicas
 }

@@ -93,7 +93,6 @@ func summary(status v1alpha1.JobSourceStatus) string {
 func TestStatusNamesTheCauseAndNeverInventsADepth(t *testing.T) {
 	const remedy = "the source's remedy"
 	noReport := func(o *observation) { o.stats = nil }
-	oldProducer := func(o *observation) { o.stats = &protocolv1.FlowStats{} }
 	for name, c := range map[string]struct {
 		edit func(*observation)
 		// want is the summary, and text a part of the message of Ready.
@@ -105,11 +104,6 @@ func TestStatusNamesTheCauseAndNeverInventsADepth(t *testing.T) {
 		"Memory flow": {
 			edit: func(o *observation) { o.flow.Spec.Queue.Type, o.stats.Sources = v1alpha1.QueueMemory, nil },
 			want: "False/FlowNotDurable Stalled", text: "Local or PostgreSQL",
-		},
-		"old producer": {edit: oldProducer, want: "False/ProducerOutdated Stalled", text: "kubectl patch -n shop wpf orders"},
-		"old producer that is being replaced": {
-			edit: edits(oldProducer, func(o *observation) { o.flow.Spec.Runtime.UpdatePolicy = v1alpha1.UpdateRolling }),
-			want: "False/ProducerOutdated Reconciling",
 		},
 		"producer without the document": {edit: func(o *observation) { o.stats.Sources = nil }, want: "False/ConfigurationPending Reconciling"},
 		"silent producer":               {edit: noReport, want: "False/ProducerSilent Reconciling", text: "describe -n shop wpf orders"},
@@ -286,7 +280,6 @@ func TestEveryEditTakesEffectOrIsReported(t *testing.T) {
 		"SettingsApplied True/Reading":                  {Jobs: &protocolv1.SourceJobs{MaxJobs: 50}},
 		"SettingsApplied True/Reading ReadAheadBlocked": {Jobs: &protocolv1.SourceJobs{MaxJobs: 50, DeadLetters: 50}},
 		"ConfigurationPending True/Reading Reconciling": {Jobs: &protocolv1.SourceJobs{}},
-		"ProducerOutdated True/Reading Stalled":         {},
 		"SettingNotApplied True/Reading":                {Jobs: &protocolv1.SourceJobs{MaxJobs: 50}, UnappliedCause: "other subjects"},
 	} {
 		o := reading(t)
@@ -299,11 +292,10 @@ func TestEveryEditTakesEffectOrIsReported(t *testing.T) {
 	}
 }
 
-func TestAProducerThatIgnoresMinJobsIsReported(t *testing.T) {
+func TestMinJobsIsPendingUntilTheProducerHasIt(t *testing.T) {
 	for want, jobs := range map[string]*protocolv1.SourceJobs{
 		v1alpha1.ReasonSettingsApplied:      {MinJobs: new(int64(50))},
 		v1alpha1.ReasonConfigurationPending: {MinJobs: new(int64(0))},
-		v1alpha1.ReasonProducerOutdated:     {},
 	} {
 		o := reading(t)
 		o.source.Spec.ReadAhead.MinJobs = 50

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -107,10 +106,6 @@ func (o *observation) flowAccepted() conditions.Condition {
 			"use a flow with queue.type Local or PostgreSQL"))
 	case o.flow.DeletionTimestamp != nil:
 		return conditions.False(kind, v1alpha1.ReasonFlowDeleting, fmt.Sprintf("flow %q is being deleted; messages stay at the broker", name))
-	case o.stats != nil && o.stats.Jobs == nil: // only the first release reports no job counts
-		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
-			fmt.Sprintf("the producer of flow %q runs an older runtime without sources", name),
-			"to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "wpf", name)))
 	}
 	return conditions.True(kind, v1alpha1.ReasonFlowFound, "")
 }
@@ -192,20 +187,9 @@ func (o *observation) readAheadBlocked(report *protocolv1.SourceStatus) conditio
 func (o *observation) settingsApplied(p plan, report *protocolv1.SourceStatus) conditions.Condition {
 	const kind = v1alpha1.ConditionSettingsApplied
 	minJobs, maxJobs := int64(o.source.Spec.ReadAhead.MinJobs), int64(o.source.Spec.ReadAhead.MaxJobs)
-	var ignored string
-	if minJobs > 0 && (report.Jobs == nil || report.Jobs.MinJobs == nil) {
-		ignored = "minJobs"
-	}
-	if maxJobs > 0 && report.Jobs == nil {
-		ignored = "maxJobs"
-	}
 	switch unapplied := flowstate.SettingNotApplied(report); {
 	case report.ConfigHash != p.configHash:
 		return conditions.Unknown(kind, v1alpha1.ReasonConfigurationPending, "the source has not taken its new configuration yet")
-	case ignored != "":
-		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
-			fmt.Sprintf("the producer of flow %q runs an older runtime that ignores readAhead.%s", o.flow.Name, ignored),
-			"to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "wpf", o.flow.Name)))
 	case report.GetJobs().GetMinJobs() != minJobs || report.GetJobs().GetMaxJobs() != maxJobs:
 		return conditions.Unknown(kind, v1alpha1.ReasonConfigurationPending, "the flow's producer has not taken the new spec.readAhead yet")
 	case unapplied.Found():
@@ -253,8 +237,6 @@ func (o *observation) progress(p plan, ready, applied conditions.Condition, repo
 		return conditions.Unfinished(problem)
 	case slices.ContainsFunc(o.pods, outdated):
 		return conditions.Reconciling(v1alpha1.ReasonRollingOut, "the source's pod is being replaced")
-	case o.needsFlowEdit(applied.Reason, configured):
-		return conditions.True(v1alpha1.ConditionStalled, applied.Reason, applied.Message)
 	case report != nil && applied.Status != metav1.ConditionTrue && applied.Reason != v1alpha1.ReasonSettingNotApplied:
 		return conditions.Reconciling(applied.Reason, applied.Message)
 	}
@@ -268,10 +250,6 @@ func (o *observation) needsFlowEdit(reason string, configured bool) bool {
 		return true
 	case v1alpha1.ReasonNeedsStrictOrdering:
 		return configured && (o.flow.Spec.Keys == nil || o.flow.Spec.Keys.Ordering != v1alpha1.OrderingStrict)
-	case v1alpha1.ReasonProducerOutdated:
-		status := &o.flow.Status
-		return o.flow.Spec.Runtime.UpdatePolicy != v1alpha1.UpdateRolling && status.ObservedGeneration == o.flow.Generation &&
-			!meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReconciling)
 	}
 	return false
 }

@@ -1557,7 +1557,6 @@ components:
         sequence: {$ref: '#/components/schemas/Sequence'}
         state: {enum: [cancelled, stored]}
         cancelRequested: {type: boolean}
-        handlerNotTold: {type: boolean, description: 'The worker that runs the job does not support cancelling.'}
         hangPolicy: {enum: [Restart, Disconnect], description: 'The policy that force applied.'}
         handlerMayStillRun: {type: boolean, description: 'Force only disconnected the handler.'}
     CloudEvent:

@@ -16,17 +16,6 @@ const (
 	IntakeDraining  Intake = "Draining"  // refuse new jobs, go on dispatching what is stored
 )
 
-// The capabilities that a producer reports if it honours SuspendDispatch, Schedules and KeyByType.
-const (
-	CanSuspendDispatch = "suspend-dispatch"
-	CanRunSchedules    = "periodic-jobs"
-	CanKeyByType       = "key-by-type"
-	CanKeepHistory     = "history"
-)
-
-// ProducerCapabilities are those that this release reports besides its queue's.
-var ProducerCapabilities = []string{CanSuspendDispatch, CanRunSchedules, CanKeyByType, CanKeepHistory}
-
 // Producer is the document of a producer sidecar. Zero values mean the API's default unless said otherwise.
 type Producer struct {
 	Namespace string `json:"namespace"`
@@ -180,7 +169,7 @@ type WorkerFlow struct {
 	ProducerHost    string `json:"producerHost"`
 }
 
-// AllFlows returns Flows, or the only flow of a document that an older operator wrote.
+// AllFlows returns Flows, or the only flow of a document that lists none.
 func (w Worker) AllFlows() []WorkerFlow {
 	if len(w.Flows) > 0 {
 		return w.Flows

@@ -131,8 +131,7 @@ const (
 	// SourceBlocked says that the broker has messages and withholds them.
 	SourceBlocked = "ReadingBlocked"
 
-	// SourceProducerUnreachable and SourceProducerTooOld cannot be passed on by the producer, so they
-	// appear only in the pod's log and metrics.
+	// SourceProducerUnreachable cannot be passed on by the producer, so it appears only
+	// in the pod's log and metrics.
 	SourceProducerUnreachable = "ProducerUnreachable"
-	SourceProducerTooOld      = "ProducerTooOld"
 )

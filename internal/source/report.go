@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
@@ -39,7 +38,7 @@ func (l *Loop) report(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		l.state.noteProducer(diagnoseProducer(err))
+		l.state.noteProducer(runtimeconfig.SourceProducerUnreachable, "no report reaches the flow's producer: "+status.Convert(err).Message())
 		delays.Wait(ctx)
 	}
 }
@@ -76,12 +75,4 @@ func (l *Loop) exchange(ctx context.Context, producer transport.Peer, granted fu
 			return "", ctx.Err()
 		}
 	}
-}
-
-func diagnoseProducer(err error) (reason, message string) {
-	if status.Code(err) == codes.Unimplemented {
-		return runtimeconfig.SourceProducerTooOld,
-			"the flow's producer is of a release without job sources; replace its pod, and nothing is read until then"
-	}
-	return runtimeconfig.SourceProducerUnreachable, "no report reaches the flow's producer: " + status.Convert(err).Message()
 }

@@ -20,8 +20,8 @@ type binding struct {
 	nonces     []string // a few earlier ones
 	maxPayload int      // as announced
 
-	capabilities protocol.Capabilities
-	reports      map[int64]*runReport // by worker sequence
+	level   int
+	reports map[int64]*runReport // by worker sequence
 	// cancelling is set if a job in slots may be cancelled, cancelsDue if the worker is told in this step.
 	cancelling, cancelsDue bool
 
@@ -34,7 +34,7 @@ type binding struct {
 	startedHere int64
 	draining    bool
 
-	reported          protocol.Slots     // zero from a worker of an older version
+	reported          protocol.Slots     // zero until the worker's first report
 	admission         failures.Admission // as the roster counts it
 	awaitsNewPodSince Now                // valid while awaitsNewPod
 	recalledAt        Now

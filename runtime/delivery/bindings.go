@@ -35,7 +35,7 @@ func (s *bindingSet) add(now Now, w *workerConn, p *pod, m protocol.RegisterCons
 		id: s.random.ID(), secret: s.random.ID(),
 		pod: p, conn: w, worker: w.worker, nonce: m.Nonce, window: min(m.Window, s.cfg.MaxWindow), heard: now,
 		heartbeat: s.cfg.Heartbeat, deadline: s.cfg.Deadline, maxPayload: m.MaxPayloadBytes,
-		capabilities: m.Capabilities, reports: map[int64]*runReport{},
+		level: m.Level, reports: map[int64]*runReport{},
 	}
 	b.slots.Reset(1)
 	p.binding, w.binding = b, b

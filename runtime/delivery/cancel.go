@@ -151,15 +151,11 @@ func (s *settler) cancelWritten(j *job) {
 	b := j.binding
 	b.cancelling = true
 	s.bindings.repeatCancels(b)
-	// A worker that cannot cancel can still hand back what it has not started.
-	if !b.capabilities.Has(protocol.CanCancel) && j.workerSeq > b.started && b.conn != nil {
-		s.toWorker(b.conn.conn, handBack(b, int(b.current-j.workerSeq+1)))
-	}
 }
 
 // repeatCancels tells the worker, at the end of this step, which of its jobs are cancelled.
 func (s *bindingSet) repeatCancels(b *binding) {
-	if b.cancelling && b.capabilities.Has(protocol.CanCancel) {
+	if b.cancelling {
 		b.cancelsDue = true
 		s.mark(b)
 	}
@@ -232,8 +228,6 @@ type RequestState struct {
 	// CancelStored is set while a cancellation is durable and a worker may still run the job. It is
 	// not set for a forced one: force is not stored, so only the job's end shows that it had its effect.
 	CancelStored bool
-	// HandlerNotTold is set if that worker has started the job and does not support cancelling.
-	HandlerNotTold bool
 	// Rescheduling is set until the job's earliest start is durable.
 	Rescheduling bool
 }
@@ -247,7 +241,6 @@ func (c *Controller) Requests(ref queue.JobRef) RequestState {
 		return state
 	}
 	state.CancelStored = j.cancel == cancelStored && j.place != settling && !j.forced
-	state.HandlerNotTold = j.place == bound && j.workerSeq <= j.binding.started && !j.binding.capabilities.Has(protocol.CanCancel)
 	state.Rescheduling = j.unwritten != nil && !j.unwritten.notBefore.IsZero()
 	return state
 }
@@ -271,5 +264,5 @@ func (c *Controller) HolderOf(ref queue.JobRef) Holder {
 		return Holder{Unknown: c.barrier.mayBeClaimed(j)}
 	}
 	b := j.binding
-	return Holder{Unknown: b.reported.Total == 0 && b.capabilities.Has(protocol.CanCancel), Bound: true, HangPolicy: b.reported.HangPolicy}
+	return Holder{Unknown: b.reported.Total == 0, Bound: true, HangPolicy: b.reported.HangPolicy}
 }

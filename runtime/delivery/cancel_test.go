@@ -79,12 +79,6 @@ func TestCancelEndsAJobThatHasNotStarted(t *testing.T) {
 			w.producer(10).submit(newJob("0"), newJob("1"))
 			w.equal("in flight", w.ctl.Stats().InFlight, 2)
 		},
-		"prefetched by a worker of the first release": func(w *world) {
-			a := w.worker("a", nil)
-			w.ctl.roster.ring[0].capabilities = 0
-			w.producer(10).submit(newJob("0"), newJob("1"))
-			w.t.Cleanup(func() { w.equal("told", a.toldToCancel(), false) })
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil)
@@ -199,17 +193,6 @@ func TestCancellationIsRepeatedUntilTheJobIsSettled(t *testing.T) {
 	a.received = nil
 	w.advance(time.Minute)
 	w.same("told after the end", a.toldToCancel(), false)
-}
-
-func TestWorkerWithoutTheCapabilityIsNotTold(t *testing.T) {
-	w, a := runningJob(t, nil)
-	w.ctl.roster.ring[0].capabilities = 0
-	w.cancel("1")
-	w.advance(10 * time.Second)
-	w.same("told", a.toldToCancel(), false)
-	w.same("state", w.ctl.Requests(w.inspect("1").JobRef), RequestState{Held: true, CancelStored: true, HandlerNotTold: true})
-	a.answer("1", HandlerDone{Outcome: protocol.Nacked})
-	w.same("status", w.inspect("1").Status, queue.StatusCancelled)
 }
 
 func TestBulkCancellationHasFewCommitsAndOneAuditLine(t *testing.T) {

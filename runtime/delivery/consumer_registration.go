@@ -33,8 +33,6 @@ type registration struct {
 	notBefore   Now // a refusal asked to wait until then
 }
 
-const workerCapabilities = protocol.CanSchedule | protocol.CanCancel | protocol.CanKeepResults | protocol.CanCheckpoint
-
 // patientDeadline is the silence after which an unregistered worker dials again.
 const patientDeadline = 30 * time.Second
 
@@ -69,7 +67,7 @@ func (c *Consumer) register(now Now) {
 	epoch, queue := r.lineage.latest()
 	c.send(protocol.RegisterConsumer{
 		Version: protocol.Version, Nonce: r.nonce, Incarnation: c.inc, Window: c.cfg.Window, Claims: c.claims(), Epoch: epoch, Queue: queue,
-		Watermark: r.watermark, MaxPayloadBytes: c.maxPayload(), Capabilities: workerCapabilities,
+		Watermark: r.watermark, MaxPayloadBytes: c.maxPayload(), Level: protocol.Level,
 	})
 	c.timers.set(r.timer, now+c.jitter(r.retryWait))
 	r.retryWait = slower(r.retryWait)

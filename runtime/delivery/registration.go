@@ -25,6 +25,11 @@ func (ws *workerStreams) register(now Now, w *workerConn, m protocol.RegisterCon
 			fmt.Sprintf("the worker speaks protocol version %d, this flow %d", m.Version, protocol.Version), maxBackoff)
 		return
 	}
+	if m.Level < protocol.MinLevel {
+		ws.refuseRegistration(w, m, protocol.RefusedVersion,
+			"the worker's runtime is older than this producer supports; replace its pod, or rebuild a Go worker with a current release", maxBackoff)
+		return
+	}
 	if m.Incarnation.PodUID != w.worker.PodUID {
 		ws.refuseRegistration(w, m, protocol.RefusedIdentity, "the stream belongs to another pod", maxBackoff)
 		return

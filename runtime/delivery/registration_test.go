@@ -136,6 +136,7 @@ func TestRegistrationIsRefusedWithItsReason(t *testing.T) {
 	}{
 		{"B-095 version", func(m *protocol.RegisterConsumer) { m.Version = protocol.Version + 1 }, protocol.RefusedVersion},
 		{"B-095 no version", func(m *protocol.RegisterConsumer) { m.Version = 0 }, protocol.RefusedVersion},
+		{"a worker below the floor", func(m *protocol.RegisterConsumer) { m.Level = protocol.OutdatedLevel }, protocol.RefusedVersion},
 		{"B-101 window above the maximum", func(m *protocol.RegisterConsumer) { m.Window = 10_001 }, protocol.RefusedInvalid},
 		{"B-101 window zero", func(m *protocol.RegisterConsumer) { m.Window = 0 }, protocol.RefusedInvalid},
 		{"B-200 blank nonce", func(m *protocol.RegisterConsumer) { m.Nonce = "" }, protocol.RefusedInvalid},

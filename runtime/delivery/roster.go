@@ -227,7 +227,7 @@ func (r *roster) stats(now Now, into []BindingStats) []BindingStats {
 		into = append(into, BindingStats{
 			BindingID: b.id, Worker: b.worker, InFlight: b.bound, Started: b.bound - waiting, FreeDemand: b.free,
 			Connected: b.conn != nil, Draining: b.draining, OutOfMemory: now < b.pod.outOfMemoryUntil, RestartWanted: b.reported.RestartWanted,
-			Capabilities: b.capabilities, Replace: b.reported.Replace,
+			Level: b.level, Replace: b.reported.Replace,
 			BrokenReason: b.health().BrokenReason(), PauseReason: b.health().PauseReason(),
 		})
 		if b.awaitsNewPod() {

@@ -168,8 +168,8 @@ type BindingStats struct {
 	PauseReason string
 	// OutOfMemory is set for a minute after a job failed there for lack of memory.
 	OutOfMemory bool
-	// Capabilities are the worker's.
-	Capabilities protocol.Capabilities
+	// Level is that of the worker's runtime.
+	Level int
 }
 
 // Work is what a worker has on its hands of one flow: the part of ConsumerStatus that can be read after every step.

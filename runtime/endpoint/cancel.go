@@ -28,16 +28,15 @@ func (r *jobRequests) cancel(ctx context.Context, ref queue.JobRef, audit string
 	if err := r.queue.require("cancelling"); err != nil {
 		return Cancellation{}, err
 	}
-	var state delivery.RequestState
 	status, err := r.request(ctx, ref, "cancelling a job", func() (held, done bool) {
 		r.step(delivery.CancelRequested{Refs: []queue.JobRef{ref}, Audit: audit})
-		state = r.controller.Requests(ref)
+		state := r.controller.Requests(ref)
 		return state.Held, state.CancelStored
 	})
 	if err != nil {
 		return Cancellation{}, err
 	}
-	return Cancellation{Status: status, HandlerNotTold: state.HandlerNotTold}, nil
+	return Cancellation{Status: status}, nil
 }
 
 func (r *jobRequests) forceCancel(ctx context.Context, ref queue.JobRef, audit string) (Cancellation, error) {
@@ -74,7 +73,7 @@ func refuseForce(holder delivery.Holder) error {
 	case holder.HangPolicy == protocol.HangWait:
 		return fmt.Errorf("%w: the pool's spec.handler.hangPolicy is Wait; cancel without force, or choose Restart or Disconnect", ErrCannotForce)
 	}
-	return fmt.Errorf("%w: the job's worker is of an older release, or uses the Go API and has no hang policy; "+
+	return fmt.Errorf("%w: the job's worker uses the Go API and has no hang policy; "+
 		"cancel without force, or stop that worker", ErrCannotForce)
 }
 

@@ -77,8 +77,6 @@ type Cancellation struct {
 	// Status is queue.StatusCancelled, or queue.StatusStored while a worker may still run the job. Any
 	// other status says how the job had ended before.
 	Status string
-	// HandlerNotTold is set if the job runs on a worker that does not support cancelling.
-	HandlerNotTold bool
 	// HangPolicy is the policy that ForceCancel applied, or empty if no worker held the job.
 	HangPolicy protocol.HangPolicy
 }

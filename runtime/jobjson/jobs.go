@@ -177,7 +177,6 @@ type Cancellation struct {
 	Sequence        int64  `json:"sequence"`
 	State           string `json:"state"`
 	CancelRequested bool   `json:"cancelRequested,omitempty"`
-	HandlerNotTold  bool   `json:"handlerNotTold,omitempty"`
 	// HangPolicy is the policy that force applied. HandlerMayStillRun is set for Disconnect.
 	HangPolicy         string `json:"hangPolicy,omitempty"`
 	HandlerMayStillRun bool   `json:"handlerMayStillRun,omitempty"`

@@ -57,11 +57,11 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		AcceptedTotal: s.Accepted, ConfirmedTotal: s.Confirmed, RedeliveredTotal: s.Redelivered, LostVolatileTotal: uint64(max(s.LostVolatile, 0)),
 		QueueAvailable: s.QueueAvailable, QueueMessage: s.QueueMessage, CreditWithheld: s.CreditWithheld, BacklogFull: s.BacklogFull,
 		QueueFormat: s.QueueFormat, OrphanedJobs: s.Orphans, EvictedResults: s.EvictedResults,
-		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: append(s.Capabilities.Names(), runtimeconfig.ProducerCapabilities...),
-		KeyFailure: s.KeyFailure, TimingOutJob: s.TimingOutJob, TimingOutPool: s.TimingOutPool, LimitsKeysAndRetries: true,
+		Watermark: s.Watermark, StallMessage: s.Stall, Level: protocol.Level,
+		KeyFailure: s.KeyFailure, TimingOutJob: s.TimingOutJob, TimingOutPool: s.TimingOutPool,
 		FailingJob: s.FailingJob, FailingJobRetrySeconds: int64(s.FailingJobRetriedFor / time.Second), DelayReason: s.DelayReason,
 		FailingJobType: s.FailingJobFailure.Type, FailingJobReason: protocol.WithoutResponse(s.FailingJobFailure.Reason),
-		LastAttemptJob: s.LastAttemptJob, LastAttemptWorker: s.LastAttemptWorker, JudgesWorkers: true, HistoryLoss: int64(s.HistoryLoss),
+		LastAttemptJob: s.LastAttemptJob, LastAttemptWorker: s.LastAttemptWorker, HistoryLoss: int64(s.HistoryLoss),
 		HeldSteps: int64(s.HeldSteps), ResultsAtRisk: s.ResultsAtRisk, WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
 		Jobs: &protocolv1.JobCounts{
 			Scheduled: int64(s.Jobs.Scheduled), Blocked: int64(s.Jobs.Blocked), Runnable: int64(s.Jobs.Runnable), Running: int64(s.Jobs.Running),
@@ -96,17 +96,15 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		out.Workers = append(out.Workers, &protocolv1.BoundWorker{
 			PodUid: b.Worker.PodUID, PodName: b.Worker.PodName, Pool: b.Worker.Pool,
 			InFlight: int32(b.InFlight), Started: int32(b.Started), Draining: b.Draining,
-			Revision: b.Worker.Revision, OutOfMemory: b.OutOfMemory, RestartWanted: b.RestartWanted, Capabilities: b.Capabilities.Names(),
+			Revision: b.Worker.Revision, OutOfMemory: b.OutOfMemory, RestartWanted: b.RestartWanted, Level: int32(b.Level),
 			Replace: uint32(b.Replace), ReplaceOverdue: b.AwaitsReplacementFor >= replacementTimeout,
 			BrokenReason: b.BrokenReason, PauseReason: b.PauseReason, AwaitedJob: s.Rollouts.AwaitedJobs[b.Worker.PodUID],
 		})
 	}
-	out.CountsExecutions = true
 	out.Executions = map[string]*protocolv1.Executions{}
 	for pool, e := range s.Executions {
 		out.Executions[pool] = &protocolv1.Executions{Count: e.Count, Microseconds: e.Microseconds, Failed: e.Failed, RunningFor: e.RunningFor[:]}
 	}
-	out.ReportsRevisions = true
 	for _, r := range s.Rollouts.Records {
 		out.Revisions = append(out.Revisions, &protocolv1.RevisionRecord{
 			Pool: r.Pool, Revision: r.Revision, Succeeded: r.Succeeded, FailedJobs: uint32(r.FailedJobs), FinishedElsewhere: r.FinishedElsewhere, Steady: r.Steady,

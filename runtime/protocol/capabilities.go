@@ -5,19 +5,18 @@ import (
 	"strings"
 )
 
-// Capabilities is a set of optional features that a producer or worker announces. Those of
-// the first release announce none.
+// Capabilities is a set of optional features that a producer announces, or that a sidecar and its app agree on.
 type Capabilities uint32
 
 // The wire carries the names of the capabilities, not these values.
 const (
-	// CanSchedule: a producer honours a Schedule, a worker Delivery.StartWithin.
+	// CanSchedule: a producer honours a Schedule.
 	CanSchedule Capabilities = 1 << iota
-	// CanCancel: a producer cancels jobs, a worker tells the handler.
+	// CanCancel: a producer cancels jobs, a sidecar tells the handler.
 	CanCancel
-	// CanKeepResults: a producer stores results, a worker returns them.
+	// CanKeepResults: a producer stores results, a sidecar takes them.
 	CanKeepResults
-	// CanCheckpoint: a producer stores checkpoints, a worker sends them and progress.
+	// CanCheckpoint: a producer stores checkpoints, a sidecar takes them and progress.
 	CanCheckpoint
 	// CanInspect: a producer lists jobs and keeps their submitter and attempts.
 	CanInspect

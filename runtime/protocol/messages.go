@@ -134,6 +134,16 @@ type DeliveryConfirmed struct {
 // Version is the protocol version that this build speaks. A controller refuses a worker that shares none with it.
 const Version = 1
 
+// A level says what a runtime knows. Pods of different levels work together.
+const (
+	// Level is that of this build. Raise it in a release that adds something which older pods would ignore.
+	Level = 1
+	// MinLevel is the lowest that is supported: that of release 0.7, which sends no level.
+	MinLevel = 0
+	// OutdatedLevel stands for the releases before 0.7. They send no level either, so a reader has to recognise them.
+	OutdatedLevel = -1
+)
+
 // RegisterConsumer asks for a binding, or refreshes the one that the same incarnation holds (G-060, G-086).
 type RegisterConsumer struct {
 	Version     int
@@ -151,8 +161,8 @@ type RegisterConsumer struct {
 	Watermark string
 	// MaxPayloadBytes is the largest payload that the worker can receive; 0 means BasePayloadBytes.
 	MaxPayloadBytes int
-	// Capabilities are the worker's.
-	Capabilities Capabilities
+	// Level is that of the worker's runtime.
+	Level int
 }
 
 // RegistrationAck opens or confirms a binding. A BindingID that the worker does not hold yet resets its sub-flow: expect
@@ -195,7 +205,6 @@ type BindingRef struct {
 }
 
 // Slots describes a worker's handler slots. Request, Ack and Heartbeat carry the current value.
-// Workers of older versions send the zero value.
 type Slots struct {
 	// Total is the worker's concurrency.
 	Total int

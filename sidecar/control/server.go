@@ -121,6 +121,5 @@ func (s *Server) describe(now delivery.ConsumerStatus) *protocolv1.WorkerStatus 
 		AppReady:    now.AppReady,
 		ConfigHash:  s.configHash(),
 		ExtendedJob: extended,
-		Replace:     uint32(now.Replace),
 	}
 }

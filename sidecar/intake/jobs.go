@@ -217,7 +217,7 @@ func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Servic
 		status = http.StatusAccepted
 	}
 	writeJSON(w, status, typeJSON, jobjson.Cancellation{
-		ID: ref.MessageID, Sequence: ref.StoreSeq, State: done.Status, CancelRequested: pending, HandlerNotTold: done.HandlerNotTold,
+		ID: ref.MessageID, Sequence: ref.StoreSeq, State: done.Status, CancelRequested: pending,
 		HangPolicy: string(done.HangPolicy), HandlerMayStillRun: done.HangPolicy == protocol.HangDisconnect,
 	})
 	return nil

@@ -332,17 +332,10 @@ func TestRefusalsToErase(t *testing.T) {
 	g.Expect(older.Erase(ctx, "|u|done", "")).To(And(MatchError(workpulling.ErrUnsupported), MatchError(ContainSubstring("too old to erase"))))
 }
 
-func TestClientKeepsBinaryOutputAndHandlerNotTold(t *testing.T) {
+func TestClientKeepsBinaryOutput(t *testing.T) {
 	g, a := NewWithT(t), newAPIs(t, false)
 	a.grants.verbs.Store(new(transport.Verbs()))
 	g.Expect(a.flow.Job(t.Context(), "|u|drop")).To(HaveField("History", ConsistOf(HaveField("Output.Base64", "YW5zd2Vy/w=="))))
-
-	flow := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, `{"cancelRequested":true,"handlerNotTold":true}`)
-	}))
-	g.Expect(flow.Cancel(t.Context(), "id", "")).To(Equal(client.Cancellation{Requested: 1, HandlerNotTold: true}))
-	_, err := flow.ForceCancel(t.Context(), "id", "") // the reply is that of a producer which ignores force
-	g.Expect(err).To(MatchError(client.ErrUnsupported))
 }
 
 func TestLookUpReadsTheQueueOnce(t *testing.T) {

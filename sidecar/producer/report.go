@@ -98,8 +98,7 @@ func (v *view) addFailedLoad(out *protocolv1.FlowStats) {
 func standbyReport(v view) *protocolv1.FlowStats {
 	out := &protocolv1.FlowStats{
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.readError == "", QueueMessage: v.readError,
-		Capabilities:         append(protocol.AllCapabilities.Names(), runtimeconfig.ProducerCapabilities...), // the queue's own are unknown before a load
-		LimitsKeysAndRetries: true, JudgesWorkers: true,
+		Level: protocol.Level,
 	}
 	if errors.Is(v.cause, errNoConnection) {
 		out.QueueCode = runtimeconfig.QueueConnectionMissing

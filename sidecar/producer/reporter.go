@@ -119,15 +119,13 @@ func (r *reporter) takeAck(ack *protocolv1.FlowStatsAck) {
 		// A Local queue with another secret is a replaced volume, which the operator reports.
 		p.CheckWatermark(delivery.WatermarkSeen{Watermark: ack.GetWatermark(), Trusted: r.member.shared})
 	}
-	if ack.GetExplainsWorkers() {
-		var ev delivery.WorkersExplained
-		for _, f := range ack.GetWorkerFailures() {
-			ev.Failures = append(ev.Failures, delivery.WorkerFailure{
-				PodUID: f.PodUid, Cause: f.Cause, Remedy: f.Remedy, Age: time.Duration(f.AgeMilliseconds) * time.Millisecond,
-			})
-		}
-		p.ExplainWorkers(ev)
+	var ev delivery.WorkersExplained
+	for _, f := range ack.GetWorkerFailures() {
+		ev.Failures = append(ev.Failures, delivery.WorkerFailure{
+			PodUID: f.PodUid, Cause: f.Cause, Remedy: f.Remedy, Age: time.Duration(f.AgeMilliseconds) * time.Millisecond,
+		})
 	}
+	p.ExplainWorkers(ev)
 }
 
 func (r *reporter) push(ctx context.Context, stream protocolv1.FlowStatsCollector_ReportClient, broken <-chan error, cancel func(), address string) error {

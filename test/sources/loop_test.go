@@ -190,7 +190,7 @@ func TestSourceReconnectsWhenItsSecretChanges(t *testing.T) {
 	})
 }
 
-func TestSourceRefusesAProducerOfTheFirstRelease(t *testing.T) {
+func TestSourceReadsNothingWithoutAGrant(t *testing.T) {
 	b, q := newMemoryBed(t, false)
 	secure, err := sharedsecret.Dir(identityDir(b.dir)).ServerTLS()
 	must(t, err)
@@ -201,7 +201,7 @@ func TestSourceRefusesAProducerOfTheFirstRelease(t *testing.T) {
 	go func() { _ = server.Serve(listener) }()
 	loop := b.newLoop("first")
 	b.start(loop.Run)
-	b.until("the reason", func() bool { return loop.Status().GetReason() == runtimeconfig.SourceProducerTooOld })
+	b.until("the reason", func() bool { return loop.Status().GetReason() == runtimeconfig.SourceProducerUnreachable })
 	if _, opened := q.counts(); opened > 0 {
 		t.Error("the source connected to the broker in order to read")
 	}

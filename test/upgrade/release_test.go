@@ -83,6 +83,7 @@ var _ = Describe("An upgrade from the release loses no job and restarts pods onl
 			local(g)
 			postgreSQL(g)
 			expectReconciled(ctx, g)
+			expectSupported(ctx, g)
 		})
 	}
 
@@ -205,5 +206,14 @@ func expectReconciled(ctx context.Context, g Gomega) {
 		flow, pool := &v1alpha1.WorkPullingFlow{}, &v1alpha1.WorkerPool{}
 		ready(flow, &flow.Status.Conditions, name)
 		ready(pool, &pool.Status.Conditions, name)
+	}
+}
+
+// expectSupported checks that the operator takes no pod of the release for outdated.
+func expectSupported(ctx context.Context, g Gomega) {
+	for _, name := range []string{localFlow, postgreSQLFlow} {
+		var flow v1alpha1.WorkPullingFlow
+		g.Expect(api.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, &flow)).To(Succeed())
+		g.Expect(meta.FindStatusCondition(flow.Status.Conditions, v1alpha1.ConditionFeaturesSupported)).To(HaveField("Status", metav1.ConditionTrue), name)
 	}
 }

@@ -4390,9 +4390,9 @@ spec:
                 type: integer
               conditions:
                 description: conditions are Ready, ProducerAvailable, QueueAvailable,
-                  WorkersBound, DeliveryFailed, DeliveryStalled, HasDeadLetters and
-                  HasStrandedJobs. FeaturesSupported, HasBlockedKeys and CallbackFailing
-                  appear if the spec uses those features.
+                  WorkersBound, DeliveryFailed, DeliveryStalled, HasDeadLetters, HasStrandedJobs
+                  and FeaturesSupported. HasBlockedKeys and CallbackFailing appear
+                  if the spec uses those features.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.

@@ -7,7 +7,6 @@ metadata:
     traffic.sidecar.istio.io/excludeInboundPorts: "9443"
     workpulling.dev/flows: thumbnails
     workpulling.dev/lease: Required
-    workpulling.dev/runtime-capabilities: job-limit,status-mapping
     workpulling.dev/runtime-revision: 5ffff44465
   labels:
     team: images

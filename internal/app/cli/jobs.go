@@ -234,9 +234,6 @@ func (c cancellation) counts() string {
 	if asked := c.Requested - c.Restarted - c.Disconnected; asked > 0 {
 		text += fmt.Sprintf("Asked workers to stop %s; one that finishes first still succeeds.\n", plural(asked, "job"))
 	}
-	if c.HandlerNotTold {
-		text += "A worker does not support cancelling, so its attempt runs to its end.\n"
-	}
 	return text
 }
 
@@ -345,7 +342,6 @@ func cancelEach(ids []string, cancel func(id string) (client.Cancellation, error
 	for _, id := range ids {
 		one, failure := cancel(id)
 		total.Cancelled, total.Requested, err = total.Cancelled+one.Cancelled, total.Requested+one.Requested, errors.Join(err, failure)
-		total.HandlerNotTold = total.HandlerNotTold || one.HandlerNotTold
 		total.Restarted, total.Disconnected = total.Restarted+one.Restarted, total.Disconnected+one.Disconnected
 	}
 	return total, err

@@ -105,9 +105,6 @@ func cancelled(c client.Cancellation, err error) (outcome, error) {
 	if c.Requested > 0 {
 		sentences = append(sentences, "Asked "+plural(c.Requested, "running job")+" to stop.")
 	}
-	if c.HandlerNotTold {
-		sentences = append(sentences, "Its worker does not support cancelling, so the attempt runs to its end.")
-	}
 	return counted(strings.Join(sentences, " "), c.Cancelled+c.Requested, err)
 }
 

@@ -33,7 +33,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Batches is served like Jobs. Producers up to the release f4f183ce answer UNIMPLEMENTED.
+// Batches is served like Jobs.
 //
 // A batch is named by its id, or by its name if it is the caller's own. The methods that only read also
 // take a name that only one account uses. In a list of a batch's jobs, after and next are positions.
@@ -149,7 +149,7 @@ func (c *batchesClient) ListBatchResults(ctx context.Context, in *ListBatchResul
 // All implementations must embed UnimplementedBatchesServer
 // for forward compatibility.
 //
-// Batches is served like Jobs. Producers up to the release f4f183ce answer UNIMPLEMENTED.
+// Batches is served like Jobs.
 //
 // A batch is named by its id, or by its name if it is the caller's own. The methods that only read also
 // take a name that only one account uses. In a list of a batch's jobs, after and next are positions.
@@ -422,10 +422,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// FanOuts is served like Batches. It is a service of its own, because a released Go interface cannot grow.
+// FanOuts is served like Batches.
 type FanOutsClient interface {
 	// FanOut needs create. It stores members of the caller's batch, unless that is closed. It can be
-	// repeated. Releases before 0.7.0 answer UNIMPLEMENTED.
+	// repeated.
 	FanOut(ctx context.Context, in *FanOutRequest, opts ...grpc.CallOption) (*BatchStatus, error)
 }
 
@@ -451,10 +451,10 @@ func (c *fanOutsClient) FanOut(ctx context.Context, in *FanOutRequest, opts ...g
 // All implementations must embed UnimplementedFanOutsServer
 // for forward compatibility.
 //
-// FanOuts is served like Batches. It is a service of its own, because a released Go interface cannot grow.
+// FanOuts is served like Batches.
 type FanOutsServer interface {
 	// FanOut needs create. It stores members of the caller's batch, unless that is closed. It can be
-	// repeated. Releases before 0.7.0 answer UNIMPLEMENTED.
+	// repeated.
 	FanOut(context.Context, *FanOutRequest) (*BatchStatus, error)
 	mustEmbedUnimplementedFanOutsServer()
 }

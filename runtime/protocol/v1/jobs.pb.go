@@ -1039,16 +1039,15 @@ func (x *JobOutput) GetSize() int64 {
 // JobFilter selects one page of jobs. An empty field matches every job.
 type JobFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// state is a state or a phase. With type or since, put "v2:" before it, even if it is empty. Producers
-	// up to the release 83b9bf36 would ignore those fields, and refuse such a state.
+	// state is a state or a phase. Producers of 0.7 demand "v2:" before it, even if it is empty, in a
+	// filter with type or since. Later ones ignore that prefix.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Key   string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	// after is the next of the previous page.
 	After int64 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
 	// limit is 100 by default and at most 1,000. For cancelling, both are 10,000.
 	Limit int32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// id_prefix is the start of the full id. Producers up to the release f4f183ce ignore it; see
-	// ListJobsResponse.id_prefix and CancelMatchingJobsRequest.prefix_filter.
+	// id_prefix is the start of the full id.
 	IdPrefix string `protobuf:"bytes,5,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	// type is a CloudEvents type. dev.workpulling.job selects the jobs without one.
 	Type string `protobuf:"bytes,6,opt,name=type,proto3" json:"type,omitempty"`
@@ -1186,7 +1185,7 @@ type ListJobsResponse struct {
 	Jobs  []*JobStatus           `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	// next is 0 on the last page. An empty page can have a successor.
 	Next int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
-	// id_prefix repeats that of the filter. If it does not, the producer has ignored the prefix.
+	// id_prefix repeats that of the filter until 0.9, because clients of 0.7 check it.
 	IdPrefix string `protobuf:"bytes,3,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	// incomplete is set if spec.results.maxBytes has removed results from the time that the list covers.
 	// Their jobs are missing, or lack their type, worker and times.
@@ -1635,10 +1634,10 @@ type CancelJobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// cancelled is false while a worker may still run the job, which can then succeed.
 	Cancelled bool `protobuf:"varint,1,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	// handler_not_told is set if that worker does not support cancelling.
+	// handler_not_told is no longer used.
 	HandlerNotTold bool `protobuf:"varint,2,opt,name=handler_not_told,json=handlerNotTold,proto3" json:"handler_not_told,omitempty"`
 	// hang_policy is Restart or Disconnect if force applied it. After Disconnect the handler may still
-	// run. If it is empty and cancelled is false, the producer is too old and has ignored force.
+	// run.
 	HangPolicy    string `protobuf:"bytes,3,opt,name=hang_policy,json=hangPolicy,proto3" json:"hang_policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1700,8 +1699,7 @@ type CancelMatchingJobsRequest struct {
 	// filter must not be empty. The state stored matches every unfinished job.
 	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	Reason string     `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// prefix_filter takes the place of filter, which must have no id_prefix. A producer that would
-	// ignore the prefix thus finds no filter, and refuses the request.
+	// prefix_filter takes the place of filter. Producers of 0.7 demand it for a filter with an id_prefix.
 	PrefixFilter  *JobFilter `protobuf:"bytes,3,opt,name=prefix_filter,json=prefixFilter,proto3" json:"prefix_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -34,9 +34,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Jobs is served beside WorkPulling. A standby passes each call on to the active producer, and a
-// producer of the first release answers UNIMPLEMENTED. Each method names the verb that it needs on
-// workpullingflows/jobs. An error about a job has a JobProblem among its details.
+// Jobs is served beside WorkPulling. A standby passes each call on to the active producer.
+// Each method names the verb that it needs on workpullingflows/jobs.
+// An error about a job has a JobProblem among its details.
 type JobsClient interface {
 	// GetCapabilities needs create or get.
 	GetCapabilities(ctx context.Context, in *GetCapabilitiesRequest, opts ...grpc.CallOption) (*GetCapabilitiesResponse, error)
@@ -160,9 +160,9 @@ func (c *jobsClient) RunJob(ctx context.Context, in *RunJobRequest, opts ...grpc
 // All implementations must embed UnimplementedJobsServer
 // for forward compatibility.
 //
-// Jobs is served beside WorkPulling. A standby passes each call on to the active producer, and a
-// producer of the first release answers UNIMPLEMENTED. Each method names the verb that it needs on
-// workpullingflows/jobs. An error about a job has a JobProblem among its details.
+// Jobs is served beside WorkPulling. A standby passes each call on to the active producer.
+// Each method names the verb that it needs on workpullingflows/jobs.
+// An error about a job has a JobProblem among its details.
 type JobsServer interface {
 	// GetCapabilities needs create or get.
 	GetCapabilities(context.Context, *GetCapabilitiesRequest) (*GetCapabilitiesResponse, error)
@@ -460,8 +460,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DeadLetters is served like Jobs. Producers up to the release f4f183ce answer UNIMPLEMENTED. It is a
-// service of its own because new methods would break implementations of the Go interface JobsClient.
+// DeadLetters is served like Jobs.
 type DeadLettersClient interface {
 	// ListDeadLetters needs list.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
@@ -513,8 +512,7 @@ func (c *deadLettersClient) DropDeadLetter(ctx context.Context, in *DeadLetterRe
 // All implementations must embed UnimplementedDeadLettersServer
 // for forward compatibility.
 //
-// DeadLetters is served like Jobs. Producers up to the release f4f183ce answer UNIMPLEMENTED. It is a
-// service of its own because new methods would break implementations of the Go interface JobsClient.
+// DeadLetters is served like Jobs.
 type DeadLettersServer interface {
 	// ListDeadLetters needs list.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)

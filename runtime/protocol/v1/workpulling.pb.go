@@ -1413,10 +1413,13 @@ type RegisterConsumer struct {
 	// watermark is the latest one that a producer of this flow sent to the worker.
 	Watermark string `protobuf:"bytes,9,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	// max_payload_bytes is the largest payload that the worker can receive; 0 means 8 MiB.
-	MaxPayloadBytes int32    `protobuf:"varint,10,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
-	Capabilities    []string `protobuf:"bytes,11,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	MaxPayloadBytes int32 `protobuf:"varint,10,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
+	// capabilities are sent until 0.9, for producers of 0.7. A worker with neither them nor a level is refused.
+	Capabilities []string `protobuf:"bytes,11,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	// level is that of the worker's runtime, as in FlowStats.
+	Level         int32 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RegisterConsumer) Reset() {
@@ -1524,6 +1527,13 @@ func (x *RegisterConsumer) GetCapabilities() []string {
 		return x.Capabilities
 	}
 	return nil
+}
+
+func (x *RegisterConsumer) GetLevel() int32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 type Claim struct {
@@ -2101,7 +2111,7 @@ func (x *Request) GetSlots() *Slots {
 	return nil
 }
 
-// Slots describes a worker's handler slots. Workers of older versions omit it.
+// Slots describes a worker's handler slots.
 type Slots struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// total is the worker's concurrency.
@@ -3705,7 +3715,7 @@ type WorkerStatus struct {
 	ConfigHash string `protobuf:"bytes,12,opt,name=config_hash,json=configHash,proto3" json:"config_hash,omitempty"`
 	// extended_job is the running job whose extended timeout ends last, if there is one.
 	ExtendedJob *ExtendedJob `protobuf:"bytes,13,opt,name=extended_job,json=extendedJob,proto3" json:"extended_job,omitempty"`
-	// replace is that of Slots, which a producer of an earlier release does not pass on.
+	// replace is no longer used.
 	Replace       uint32 `protobuf:"varint,30,opt,name=replace,proto3" json:"replace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3950,11 +3960,13 @@ type FlowStats struct {
 	StrandedQueues []*StrandedQueue `protobuf:"bytes,48,rep,name=stranded_queues,json=strandedQueues,proto3" json:"stranded_queues,omitempty"`
 	// stall_message says why stored jobs do not move although workers are bound; empty otherwise.
 	StallMessage string `protobuf:"bytes,49,opt,name=stall_message,json=stallMessage,proto3" json:"stall_message,omitempty"`
-	// queue_id is the id of the queue that the report is about. Earlier releases leave it empty.
+	// queue_id is the id of the queue that the report is about.
 	QueueId string `protobuf:"bytes,50,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
-	// capabilities name the optional features of the producer and its queue. The first release has none.
+	// level grows with each release that adds something which older pods would ignore. 0 means 0.7.
+	Level int32 `protobuf:"varint,114,opt,name=level,proto3" json:"level,omitempty"`
+	// capabilities is no longer used.
 	Capabilities []string `protobuf:"bytes,51,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
-	// jobs is absent in the reports of the first release.
+	// jobs is absent in the reports of a standby.
 	Jobs *JobCounts `protobuf:"bytes,52,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// pending_callbacks are outcomes that the callback has not delivered yet.
 	PendingCallbacks int64 `protobuf:"varint,53,opt,name=pending_callbacks,json=pendingCallbacks,proto3" json:"pending_callbacks,omitempty"`
@@ -3963,7 +3975,7 @@ type FlowStats struct {
 	// sources has one entry for each source in the producer's document. Their known depths are part of
 	// jobs.wanted_slots. If one has no depth, wanted_slots is only a lower bound.
 	Sources []*SourceStatus `protobuf:"bytes,55,rep,name=sources,proto3" json:"sources,omitempty"`
-	// position is absent for a Memory queue, and in the reports of standbys and earlier releases.
+	// position is absent for a Memory queue, and in the reports of standbys.
 	Position *QueuePosition `protobuf:"bytes,56,opt,name=position,proto3" json:"position,omitempty"`
 	// last_loss is the latest regression that this pod has accepted.
 	LastLoss *QueueLoss `protobuf:"bytes,57,opt,name=last_loss,json=lastLoss,proto3" json:"last_loss,omitempty"`
@@ -3981,14 +3993,14 @@ type FlowStats struct {
 	UnexplainedWorkers []string `protobuf:"bytes,63,rep,name=unexplained_workers,json=unexplainedWorkers,proto3" json:"unexplained_workers,omitempty"`
 	// executions are by pool. A total falls when the producer forgets a revision without workers.
 	Executions map[string]*Executions `protobuf:"bytes,66,rep,name=executions,proto3" json:"executions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// counts_executions is false in the reports of earlier releases.
+	// counts_executions is no longer used.
 	CountsExecutions bool `protobuf:"varint,67,opt,name=counts_executions,json=countsExecutions,proto3" json:"counts_executions,omitempty"`
 	// key_failure is the reason of the latest failure among jobs.failing_keys.
 	KeyFailure string `protobuf:"bytes,68,opt,name=key_failure,json=keyFailure,proto3" json:"key_failure,omitempty"`
 	// timing_out_job is the id of a job that keeps passing its timeout in the pool timing_out_pool.
 	TimingOutJob  string `protobuf:"bytes,69,opt,name=timing_out_job,json=timingOutJob,proto3" json:"timing_out_job,omitempty"`
 	TimingOutPool string `protobuf:"bytes,70,opt,name=timing_out_pool,json=timingOutPool,proto3" json:"timing_out_pool,omitempty"`
-	// limits_keys_and_retries is false if the producer ignores keys.maxJobs and redelivery.afterExpiry.
+	// limits_keys_and_retries is no longer used.
 	LimitsKeysAndRetries bool          `protobuf:"varint,71,opt,name=limits_keys_and_retries,json=limitsKeysAndRetries,proto3" json:"limits_keys_and_retries,omitempty"`
 	TroubledKeys         *TroubledKeys `protobuf:"bytes,72,opt,name=troubled_keys,json=troubledKeys,proto3" json:"troubled_keys,omitempty"`
 	// delay_reason is set while the handlers keep delaying jobs and none succeeds, or keep delaying one job
@@ -4000,8 +4012,7 @@ type FlowStats struct {
 	// last_attempt_job has failed on the pod last_attempt_worker, and keeps its last attempt for another.
 	LastAttemptJob    string `protobuf:"bytes,80,opt,name=last_attempt_job,json=lastAttemptJob,proto3" json:"last_attempt_job,omitempty"`
 	LastAttemptWorker string `protobuf:"bytes,81,opt,name=last_attempt_worker,json=lastAttemptWorker,proto3" json:"last_attempt_worker,omitempty"`
-	// judges_workers is false if the producer ignores redelivery.pausePolicy, and reports no worker as
-	// broken or waiting to be replaced.
+	// judges_workers is no longer used.
 	JudgesWorkers bool `protobuf:"varint,82,opt,name=judges_workers,json=judgesWorkers,proto3" json:"judges_workers,omitempty"`
 	// largest_batches are the three batches with the most jobs. They are reported with volume.
 	LargestBatches []*BatchSize `protobuf:"bytes,83,rep,name=largest_batches,json=largestBatches,proto3" json:"largest_batches,omitempty"`
@@ -4012,12 +4023,12 @@ type FlowStats struct {
 	// failing_job_retry_seconds estimates how long its remaining attempts last. It is 0 without a limit.
 	FailingJobRetrySeconds int64 `protobuf:"varint,101,opt,name=failing_job_retry_seconds,json=failingJobRetrySeconds,proto3" json:"failing_job_retry_seconds,omitempty"`
 	// failing_job_type is its CloudEvents type, and empty for the default. failing_job_reason is that of its
-	// latest failure, without the handler's response. Releases before 0.7.0 send neither.
+	// latest failure, without the handler's response.
 	FailingJobType   string `protobuf:"bytes,103,opt,name=failing_job_type,json=failingJobType,proto3" json:"failing_job_type,omitempty"`
 	FailingJobReason string `protobuf:"bytes,104,opt,name=failing_job_reason,json=failingJobReason,proto3" json:"failing_job_reason,omitempty"`
 	// operator_unreachable is set once the producer has had no connection to the operator for 30 seconds.
 	OperatorUnreachable bool `protobuf:"varint,86,opt,name=operator_unreachable,json=operatorUnreachable,proto3" json:"operator_unreachable,omitempty"`
-	// revisions are sorted by pool and name. reports_revisions is false in the reports of earlier releases.
+	// revisions are sorted by pool and name. reports_revisions is no longer used.
 	Revisions        []*RevisionRecord  `protobuf:"bytes,95,rep,name=revisions,proto3" json:"revisions,omitempty"`
 	ReportsRevisions bool               `protobuf:"varint,96,opt,name=reports_revisions,json=reportsRevisions,proto3" json:"reports_revisions,omitempty"`
 	ScheduleProblems []*ScheduleProblem `protobuf:"bytes,100,rep,name=schedule_problems,json=scheduleProblems,proto3" json:"schedule_problems,omitempty"`
@@ -4355,6 +4366,13 @@ func (x *FlowStats) GetQueueId() string {
 		return x.QueueId
 	}
 	return ""
+}
+
+func (x *FlowStats) GetLevel() int32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 func (x *FlowStats) GetCapabilities() []string {
@@ -4955,7 +4973,6 @@ type Executions struct {
 	// failed counts those of the runs that have failed.
 	Failed uint64 `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	// running_for[i] counts the jobs that have been running for at least 2^i seconds.
-	// Earlier releases send neither field.
 	RunningFor    []uint32 `protobuf:"varint,4,rep,packed,name=running_for,json=runningFor,proto3" json:"running_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5286,10 +5303,10 @@ type SourceStatus struct {
 	SetAsideMessage string `protobuf:"bytes,8,opt,name=set_aside_message,json=setAsideMessage,proto3" json:"set_aside_message,omitempty"`
 	// config_hash is the hash of the source's document.
 	ConfigHash string `protobuf:"bytes,9,opt,name=config_hash,json=configHash,proto3" json:"config_hash,omitempty"`
-	// cause and remedy are the parts of message. Earlier releases leave them empty.
+	// cause and remedy are the parts of message.
 	Cause  string `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
 	Remedy string `protobuf:"bytes,11,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// jobs is set by the producer. Earlier releases leave it out.
+	// jobs is set by the producer.
 	Jobs *SourceJobs `protobuf:"bytes,12,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// skipped_repeats counts the messages that did not run because they repeated an earlier one.
 	SkippedRepeats uint64 `protobuf:"varint,13,opt,name=skipped_repeats,json=skippedRepeats,proto3" json:"skipped_repeats,omitempty"`
@@ -5613,10 +5630,10 @@ type JobCounts struct {
 	FullKeys int64 `protobuf:"varint,8,opt,name=full_keys,json=fullKeys,proto3" json:"full_keys,omitempty"`
 	// outage is set while calls fail or are delayed and none succeeds, so that more workers would not help.
 	Outage bool `protobuf:"varint,9,opt,name=outage,proto3" json:"outage,omitempty"`
-	// retrying counts the jobs, in any phase, that have failed a try. Releases before 0.7.0 leave it out.
+	// retrying counts the jobs, in any phase, that have failed a try.
 	Retrying int64 `protobuf:"varint,10,opt,name=retrying,proto3" json:"retrying,omitempty"`
 	// waits counts the scheduled, blocked and runnable jobs by why they wait, in the order of the reasons
-	// in runtime/waits. Releases before 0.7.0 leave it out, and later ones may add reasons.
+	// in runtime/waits. Later releases may add reasons. A loaded producer with neither it nor a level is outdated.
 	Waits         []int64 `protobuf:"varint,11,rep,packed,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6001,8 +6018,11 @@ type BoundWorker struct {
 	Draining bool                   `protobuf:"varint,6,opt,name=draining,proto3" json:"draining,omitempty"`
 	Revision string                 `protobuf:"bytes,7,opt,name=revision,proto3" json:"revision,omitempty"`
 	// restart_wanted asks the operator to replace the pod, because a handler hangs.
-	RestartWanted bool     `protobuf:"varint,8,opt,name=restart_wanted,json=restartWanted,proto3" json:"restart_wanted,omitempty"`
-	Capabilities  []string `protobuf:"bytes,9,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	RestartWanted bool `protobuf:"varint,8,opt,name=restart_wanted,json=restartWanted,proto3" json:"restart_wanted,omitempty"`
+	// capabilities is no longer used.
+	Capabilities []string `protobuf:"bytes,9,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	// level is that of the worker's registration.
+	Level int32 `protobuf:"varint,35,opt,name=level,proto3" json:"level,omitempty"`
 	// out_of_memory is set for a minute after a settlement with that field.
 	OutOfMemory bool `protobuf:"varint,25,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"`
 	// replace is that of the worker's Slots.
@@ -6113,6 +6133,13 @@ func (x *BoundWorker) GetCapabilities() []string {
 	return nil
 }
 
+func (x *BoundWorker) GetLevel() int32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 func (x *BoundWorker) GetOutOfMemory() bool {
 	if x != nil {
 		return x.OutOfMemory
@@ -6159,7 +6186,7 @@ type FlowStatsAck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// watermark is the one in the flow's status. It answers the first report of each session.
 	Watermark string `protobuf:"bytes,1,opt,name=watermark,proto3" json:"watermark,omitempty"`
-	// explains_workers says that the operator answers unexplained_workers. Earlier releases do not.
+	// explains_workers is set until 0.9, because producers of 0.7 ignore worker_failures without it.
 	ExplainsWorkers bool             `protobuf:"varint,25,opt,name=explains_workers,json=explainsWorkers,proto3" json:"explains_workers,omitempty"`
 	WorkerFailures  []*WorkerFailure `protobuf:"bytes,26,rep,name=worker_failures,json=workerFailures,proto3" json:"worker_failures,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -6726,7 +6753,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x02 \x01(\tR\tmessageId\x12\x1b\n" +
-	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\xdb\x02\n" +
+	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\xf1\x02\n" +
 	"\x10RegisterConsumer\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x05R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x17\n" +
@@ -6740,7 +6767,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\twatermark\x18\t \x01(\tR\twatermark\x12*\n" +
 	"\x11max_payload_bytes\x18\n" +
 	" \x01(\x05R\x0fmaxPayloadBytes\x12\"\n" +
-	"\fcapabilities\x18\v \x03(\tR\fcapabilities\"\xef\x01\n" +
+	"\fcapabilities\x18\v \x03(\tR\fcapabilities\x12\x14\n" +
+	"\x05level\x18\f \x01(\x05R\x05level\"\xef\x01\n" +
 	"\x05Claim\x12\x1b\n" +
 	"\tstore_seq\x18\x01 \x01(\x03R\bstoreSeq\x12\x1d\n" +
 	"\n" +
@@ -6969,7 +6997,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xbd\x1c\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xd3\x1c\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7016,7 +7044,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\twatermark\x18/ \x01(\tR\twatermark\x12F\n" +
 	"\x0fstranded_queues\x180 \x03(\v2\x1d.workpulling.v1.StrandedQueueR\x0estrandedQueues\x12#\n" +
 	"\rstall_message\x181 \x01(\tR\fstallMessage\x12\x19\n" +
-	"\bqueue_id\x182 \x01(\tR\aqueueId\x12\"\n" +
+	"\bqueue_id\x182 \x01(\tR\aqueueId\x12\x14\n" +
+	"\x05level\x18r \x01(\x05R\x05level\x12\"\n" +
 	"\fcapabilities\x183 \x03(\tR\fcapabilities\x12-\n" +
 	"\x04jobs\x184 \x01(\v2\x19.workpulling.v1.JobCountsR\x04jobs\x12+\n" +
 	"\x11pending_callbacks\x185 \x01(\x03R\x10pendingCallbacks\x12)\n" +
@@ -7185,7 +7214,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12\x1a\n" +
-	"\bflapping\x18\x04 \x01(\bR\bflapping\"\xdf\x03\n" +
+	"\bflapping\x18\x04 \x01(\bR\bflapping\"\xf5\x03\n" +
 	"\vBoundWorker\x12\x17\n" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
@@ -7195,7 +7224,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x1a\n" +
 	"\brevision\x18\a \x01(\tR\brevision\x12%\n" +
 	"\x0erestart_wanted\x18\b \x01(\bR\rrestartWanted\x12\"\n" +
-	"\fcapabilities\x18\t \x03(\tR\fcapabilities\x12\"\n" +
+	"\fcapabilities\x18\t \x03(\tR\fcapabilities\x12\x14\n" +
+	"\x05level\x18# \x01(\x05R\x05level\x12\"\n" +
 	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\x12\x18\n" +
 	"\areplace\x18\x1e \x01(\rR\areplace\x12'\n" +
 	"\x0freplace_overdue\x18\x1f \x01(\bR\x0ereplaceOverdue\x12#\n" +

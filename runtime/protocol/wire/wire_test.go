@@ -50,7 +50,7 @@ var fromWorker = []protocol.FromWorker{
 		}},
 	}},
 	protocol.RegisterConsumer{
-		Version: 1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 1, Capabilities: protocol.CanCancel,
+		Version: 1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 1, Level: protocol.Level,
 	},
 	protocol.Ack{BindingRef: ref, Settlements: []protocol.Settlement{
 		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Confirmed, Duration: time.Minute, Output: &protocol.Output{ContentType: "a/b", Body: []byte("ok"), Size: 2}},
@@ -460,5 +460,31 @@ func TestJobWithoutAFormIsLeftOut(t *testing.T) {
 		if message.Deliveries[0].Validate() == nil || message.Deliveries[1].Validate() != nil {
 			t.Errorf("%s: %v", name, message.Deliveries)
 		}
+	}
+}
+
+func TestTheLevelOfAWorker(t *testing.T) {
+	for name, tc := range map[string]struct {
+		level        int32
+		capabilities []string
+		want         int
+	}{
+		"before 0.7":                  {want: protocol.OutdatedLevel},
+		"0.7":                         {capabilities: []string{"cancel"}, want: protocol.MinLevel},
+		"later, without capabilities": {level: 2, want: 2},
+	} {
+		m, err := wire.DecodeFromWorker(&pb.WorkerFrame{Message: &pb.WorkerFrame_Register{Register: &pb.RegisterConsumer{
+			Nonce: "n", PodUid: "u", BootNonce: "b", Level: tc.level, Capabilities: tc.capabilities,
+		}}})
+		if got, _ := m.(protocol.RegisterConsumer); err != nil || got.Level != tc.want {
+			t.Errorf("%s: level %d, %v; want %d", name, got.Level, err, tc.want)
+		}
+	}
+}
+
+func TestAWorkerNamesTheCapabilitiesThatProducersOf07Read(t *testing.T) {
+	got := wire.EncodeFromWorker(protocol.RegisterConsumer{Level: protocol.Level})[0].GetRegister().GetCapabilities()
+	if diff := cmp.Diff([]string{"scheduling", "cancel", "results", "checkpoints"}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
+// workerCapabilities are sent until 0.9, because producers of 0.7 use only the features that a worker names.
+var workerCapabilities = []string{"scheduling", "cancel", "results", "checkpoints"}
+
 // EncodeFromWorker returns the frames of one message, in order.
 func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 	switch m := message.(type) {
@@ -16,7 +19,7 @@ func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Register{Register: &pb.RegisterConsumer{
 			Version: int32(m.Version), Nonce: m.Nonce, PodUid: m.Incarnation.PodUID, BootNonce: m.Incarnation.BootNonce, Window: int32(m.Window),
 			Claims: encodeClaims(m.Claims), Epoch: m.Epoch, Queue: m.Queue, Watermark: m.Watermark, MaxPayloadBytes: int32(m.MaxPayloadBytes),
-			Capabilities: m.Capabilities.Names(),
+			Level: int32(m.Level), Capabilities: workerCapabilities,
 		}}}}
 	case protocol.Request:
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Request{Request: &pb.Request{
@@ -140,11 +143,15 @@ func decodeRegister(m *pb.RegisterConsumer) (protocol.FromWorker, error) {
 	if err != nil {
 		return nil, err
 	}
+	level := int(m.GetLevel())
+	if level == 0 && len(m.GetCapabilities()) == 0 {
+		level = protocol.OutdatedLevel
+	}
 	return protocol.RegisterConsumer{
 		Version: int(m.GetVersion()), Nonce: m.GetNonce(), Window: int(m.GetWindow()),
 		Incarnation: protocol.Incarnation{PodUID: m.GetPodUid(), BootNonce: m.GetBootNonce()}, Claims: claims,
 		Epoch: m.GetEpoch(), Queue: m.GetQueue(), Watermark: m.GetWatermark(), MaxPayloadBytes: int(m.GetMaxPayloadBytes()),
-		Capabilities: protocol.CapabilitiesOf(m.GetCapabilities()),
+		Level: level,
 	}, checkIDs("nonce", m.GetNonce(), "pod uid", m.GetPodUid(), "boot nonce", m.GetBootNonce())
 }
 

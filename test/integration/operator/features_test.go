@@ -16,7 +16,7 @@ import (
 )
 
 var _ = Describe("Keys, limits, results and a callback", func() {
-	It("reach the running producer, are reported if it ignores them, and hold a deletion", func(ctx SpecContext) {
+	It("reach the running producer, which is left running if it is outdated, and hold a deletion", func(ctx SpecContext) {
 		namespace, p := servingFlow(ctx, nil)
 		pod := &corev1.Pod{ObjectMeta: named(namespace, "orders-producer-0")}
 		Expect(exists(ctx, pod)()).To(BeTrue())
@@ -35,14 +35,15 @@ var _ = Describe("Keys, limits, results and a callback", func() {
 			HaveField("ResultRetentionSec", int64(86400)), HaveField("ResultsMaxBytes", int64(128<<20)),
 			HaveField("CallbackURL", "http://shop.test/"), HaveField("WakeAheadSec", int64(90))))
 
-		By("naming what a producer without capabilities ignores")
-		Eventually(readyMessage(ctx, namespace)).Should(And(HavePrefix("ProducerOutdated: "), ContainSubstring("spec.keys, spec.limits")))
+		By("reporting a producer before 0.7")
+		p.set(func(s *protocolv1.FlowStats) { s.Level = 0 })
+		Eventually(readyMessage(ctx, namespace)).Should(And(HavePrefix("ProducerOutdated: "), ContainSubstring("before 0.7")))
 		Eventually(flowCondition(ctx, namespace, flowName, v1alpha1.ConditionStalled)).Should(Equal("True/ProducerOutdated"))
 		Expect(getFlow(ctx, namespace, flowName).Status.Jobs).To(BeNil())
 
 		By("showing what a current producer reports")
 		p.set(func(s *protocolv1.FlowStats) {
-			s.Capabilities, s.BacklogJobs = protocol.AllCapabilities.Names(), 5
+			s.Level, s.BacklogJobs = protocol.Level, 5
 			s.Jobs = &protocolv1.JobCounts{Scheduled: 2, Blocked: 3, BlockedKeys: 1}
 			s.PendingCallbacks, s.CallbackMessage = 4, "the receiver answered 503"
 		})

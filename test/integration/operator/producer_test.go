@@ -24,6 +24,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/integration/environment"
 )
@@ -51,6 +52,7 @@ func newProducer(ctx SpecContext, namespace, flow string) *producer {
 // newMember is one of several producers of a flow; it reports stats at first.
 func newMember(ctx SpecContext, namespace, flow string, ordinal int, stats *protocolv1.FlowStats) *producer {
 	GinkgoHelper()
+	stats.Level = protocol.Level
 	p := &producer{namespace: namespace, flow: flow, pod: fmt.Sprintf("%s-%d", runtimeconfig.ProducerName(flow), ordinal), stats: stats}
 	Eventually(func() error {
 		var pod corev1.Pod

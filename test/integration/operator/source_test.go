@@ -55,7 +55,7 @@ var _ = Describe("A JobSource", func() {
 		source.Spec.CredentialsSecretRef.URLKey, source.Spec.CASecretRef.Name = "uri", "broker"
 		Expect(env.Client.Create(ctx, source)).To(Succeed())
 		ready := sourceCondition(ctx, source, v1alpha1.ConditionReady)
-		Eventually(ready).Should(Equal("False/ProducerOutdated"))
+		Eventually(ready).Should(Equal("False/ConfigurationPending"))
 		Eventually(func() (runtimeconfig.Producer, error) {
 			return decodeProducer(configText(ctx, namespace, "orders-producer"))
 		}).

@@ -22,6 +22,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/integration/environment"
 	"github.com/workpulling/workpulling/test/internal/fakeworker"
@@ -154,6 +155,6 @@ func (p *producer) describe(ctx context.Context, pod *corev1.Pod) (*protocolv1.F
 	return &protocolv1.FlowStats{
 		Namespace: p.flow.Namespace, Flow: p.flow.Name, FlowUid: string(p.uid), PodUid: string(pod.UID), PodName: pod.Name,
 		State: "Running", Epoch: 1, QueueAvailable: true, QueueFormat: 1, ConfigHash: runtimeconfig.Hash([]byte(config.Data["config.json"])),
-		Workers: p.sites.bound(p.pool),
+		Level: protocol.Level, Workers: p.sites.bound(p.pool),
 	}, nil
 }

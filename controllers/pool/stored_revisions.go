@@ -5,38 +5,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
-// This file handles the producers of earlier releases, and the objects that the operator of the
-// first release (6f75045) left behind.
-
-// suspiciousWait is how long a job may wait beside an idle worker before that worker is queried.
-const suspiciousWait = 30 * time.Second
-
-// idleBehindReleasedProducer returns the workers that hold no job although jobs wait at a producer
-// that cannot report a wish to be replaced. Only they themselves can say that they have one.
-func (o *observation) idleBehindReleasedProducer() []Worker {
-	bound := map[string]bool{}
-	for _, s := range o.flows {
-		stats := s.stats.Stats
-		waited := time.Duration(stats.GetOldestBacklogAgeSeconds())*time.Second + o.now.Sub(s.stats.At)
-		if s.stats.Connected && !stats.GetJudgesWorkers() && flowstate.Startable(stats) > 0 && waited >= suspiciousWait {
-			for _, w := range stats.GetWorkers() {
-				bound[w.PodUid] = true
-			}
-		}
-	}
-	idle := filter(o.snapshot.Workers, func(w Worker) bool { return bound[w.UID] && w.live() && w.Ready && w.reported.InFlight == 0 })
-	return idle[:min(len(idle), maxConcurrentCalls)]
-}
+// This file reads the revisions and statuses that the operator of release 0.1.0 has stored.
 
 // detachUnsortedRevisions recreates the revisions of earlier releases with sorted keys and no
 // controller. They would block a foreground or orphan deletion of the pool: see sortKeys.
