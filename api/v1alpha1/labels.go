@@ -76,9 +76,8 @@ const (
 	// AnnotationFlows is the list of the flows that a worker pulls from: their
 	// names, sorted and separated by commas.
 	AnnotationFlows = "workpulling.dev/flows"
-	// AnnotationLease marks a worker whose sidecar keeps a Lease: only the process that
-	// holds it may pull jobs. An older worker without it is identified only by its token
-	// and pod.
+	// AnnotationLease tells a producer of release 0.7 that only the process that holds
+	// the worker's Lease may pull jobs. Later producers demand that of every worker.
 	AnnotationLease = "workpulling.dev/lease"
 	// AnnotationRuntimeRevision is the hash of the sidecar's image and configuration. It
 	// is separate from the label workpulling.dev/revision, because a new sidecar does not

@@ -25,7 +25,6 @@ func TestACancelledCallerDoesNotSuspendTheLeaseCheck(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		s, clock := newServer(t), clocktesting.NewFakePassiveClock(time.Now())
 		s.now, s.leases = clock.Now, workerLease("l", "worker-uid/holder", 1)
-		s.pods[0].Annotations = map[string]string{"workpulling.dev/lease": "Required"}
 		p := s.start(t.TempDir(), clock)
 		p.eventually("the holder may bind", func() bool { return p.boot("holder") == "" })
 

@@ -33,9 +33,6 @@ func (g *Guard) AuthenticateWorker(ctx context.Context, token string) (protocol.
 	if refusal != nil {
 		return protocol.WorkerIdentity{}, refusal
 	}
-	if pod.Annotations[v1alpha1.AnnotationLease] == v1alpha1.LeaseRequired {
-		g.leases.markRequired(who.podUID)
-	}
 	pool, err := g.objects.findPool(ctx, owner)
 	if err != nil {
 		return protocol.WorkerIdentity{}, err
@@ -50,11 +47,7 @@ func (g *Guard) AuthenticateWorker(ctx context.Context, token string) (protocol.
 }
 
 // AuthenticateIncarnation checks that a process of an authenticated worker holds its pod's Lease.
-// Pods that an older operator created have no Lease, and pass.
 func (g *Guard) AuthenticateIncarnation(ctx context.Context, worker protocol.WorkerIdentity, bootNonce string) error {
-	if !g.leases.isRequired(worker.PodUID) {
-		return nil
-	}
 	return asError(g.leases.checkHolder(ctx, worker.PodUID, bootNonce))
 }
 

@@ -103,7 +103,7 @@ func waitForSync(ctx context.Context, informer cache.SharedIndexInformer) bool {
 func trimPodMetadata(object any) (any, error) {
 	if pod, ok := object.(*metav1.PartialObjectMetadata); ok {
 		pod.ManagedFields = nil
-		pod.Annotations = map[string]string{v1alpha1.AnnotationLease: pod.Annotations[v1alpha1.AnnotationLease]}
+		pod.Annotations = nil
 		pod.Labels = map[string]string{v1alpha1.LabelRevision: pod.Labels[v1alpha1.LabelRevision]}
 	}
 	return object, nil

@@ -48,7 +48,6 @@ type leaseTracker struct {
 
 	mu             sync.Mutex
 	observed       map[string]leaseObservation
-	required       map[string]bool // the pod's annotation requires a Lease
 	skipReadsUntil time.Time
 	// aheadOfWatch holds the UID of a Lease that a direct read found before the watch did. Until the
 	// watch reports that Lease, its updates are about older ones.
@@ -61,7 +60,7 @@ func newLeaseTracker(o Options, client dynamic.Interface, saved map[string]lease
 		informer:  newDynamicInformer(client, leaseResource, o.Namespace, v1alpha1.LabelRole+"="+v1alpha1.RoleWorker),
 		readLimit: flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(directReadRate, directReadBurst, o.Clock),
 		clock:     o.Clock, onEnded: o.OnIncarnationOver, saveWithin: saveWithin, saved: saved,
-		observed: map[string]leaseObservation{}, required: map[string]bool{}, aheadOfWatch: map[string]string{},
+		observed: map[string]leaseObservation{}, aheadOfWatch: map[string]string{},
 	}
 	maps.Copy(t.observed, saved)
 	return t
@@ -188,21 +187,7 @@ func (t *leaseTracker) forget(podUID string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.observed, podUID)
-	delete(t.required, podUID)
 	delete(t.aheadOfWatch, podUID)
-}
-
-func (t *leaseTracker) markRequired(podUID string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.required[podUID] = true
-}
-
-// isRequired reports whether a pod needs a Lease: it was marked, or a holder has been observed.
-func (t *leaseTracker) isRequired(podUID string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.required[podUID] || t.observed[podUID].Boot != ""
 }
 
 func (t *leaseTracker) observation(podUID string) leaseObservation {

@@ -50,7 +50,6 @@ func TestTheHolderOfBeforeInAnOutage(t *testing.T) {
 			t.Parallel()
 			s, clock, dir := newServer(t), clocktesting.NewFakePassiveClock(time.Now()), t.TempDir()
 			s.now, s.leases = clock.Now, workerLease("l", "worker-uid/a", 1)
-			s.pods[0].Annotations = map[string]string{"workpulling.dev/lease": "Required"}
 			p := s.start(dir, clock)
 			p.eventually("the first process may bind", func() bool { return p.boot("a") == "" })
 			s.set(func(s *server) { s.leases = workerLease("l", "worker-uid/b", 2) })

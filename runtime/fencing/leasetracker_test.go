@@ -25,7 +25,6 @@ func withLeases(t *testing.T) *cluster {
 	t.Helper()
 	c := newCluster(t)
 	p := pod(leased.PodName, leased.PodUID, leased.Pool)
-	p.Annotations = map[string]string{"workpulling.dev/lease": "Required"}
 	if _, err := c.metadata.Resource(pods).Namespace("shop").(metadatafake.MetadataClient).CreateFake(p, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -91,8 +90,8 @@ func TestOnlyTheHolderOfTheLeaseMayBind(t *testing.T) {
 			t.Errorf("the process before: %q", got)
 		}
 	}
-	if got := c.incarnation(protocol.WorkerIdentity{PodUID: "worker-uid", PodName: "worker"}, "any"); got != "" {
-		t.Errorf("a pod of an earlier version: %s", got)
+	if got := c.incarnation(protocol.WorkerIdentity{PodUID: "worker-uid", PodName: "worker"}, "any"); got != transport.LabelLeaseMissing {
+		t.Errorf("a pod without a Lease: %q", got)
 	}
 	if len(c.over) != 0 {
 		t.Errorf("%s is over besides", <-c.over)

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,9 +23,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
 )
-
-// defaultLeaseInterval applies if an older operator's configuration has none. It suits 1,000 workers.
-var defaultLeaseInterval = runtimeconfig.LeaseInterval(1000)
 
 // firstLeaseTimeout bounds how long a dial waits for the Lease, and so how much a silent API server
 // delays it. A producer that sees a worker before its Lease must ask the API server, and turns the
@@ -84,7 +80,7 @@ func (s *Sidecar) newLeaseKeeper() (*leaseKeeper, error) {
 			return nil, nil //nolint:nilnil // a worker outside of a cluster has no Lease
 		}
 		if _, err := os.Stat(filepath.Join(s.options.APIDir, "token")); err != nil {
-			return nil, nil //nolint:nilerr,nilnil // the pod was made by an older operator, without Leases
+			return nil, nil //nolint:nilerr,nilnil // nor has it a token for the API server
 		}
 		podLease, err := fencing.NewWorkerLeaseFromFiles(s.options.APIDir, fencing.WorkerPod{
 			Namespace: document.Namespace, Pool: document.Pool, Name: s.options.PodName, UID: s.options.Incarnation.PodUID,
@@ -95,7 +91,7 @@ func (s *Sidecar) newLeaseKeeper() (*leaseKeeper, error) {
 		lease = podLease
 	}
 	interval := func() time.Duration {
-		return cmp.Or(time.Duration(s.document.Load().Value.LeaseRenewSec)*time.Second, defaultLeaseInterval)
+		return time.Duration(s.document.Load().Value.LeaseRenewSec) * time.Second
 	}
 	k := &leaseKeeper{
 		log: s.options.Log.WithName("lease"), lease: lease, holder: fencing.HolderOf(s.options.Incarnation), clock: clock.RealClock{}, interval: interval,

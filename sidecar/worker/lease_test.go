@@ -127,16 +127,6 @@ func TestAWorkerWorksWithoutTheAPIServer(t *testing.T) {
 	testkit.Eventually(t, "another job is done", func() bool { return r.flow.stats(t).Confirmed == 2 })
 }
 
-// An older operator's configuration has no interval for the Lease.
-func TestAWorkerHoldsItsLeaseUnderAnOlderOperator(t *testing.T) {
-	l := &fakeLease{}
-	r := start(t, func(r *rig, _ *transporttest.Authority) { r.Options.Lease = l })
-	testkit.Eventually(t, "the worker is bound", func() bool { return r.status(t).GetRegistered() })
-	if want := fencing.HolderOf(r.Options.Incarnation); l.holder() != want {
-		t.Errorf("%q holds the Lease, want %q", l.holder(), want)
-	}
-}
-
 // A process that has lost its Lease exits with the reason.
 func TestAnIncarnationThatIsOverEnds(t *testing.T) {
 	for name, c := range map[string]struct {

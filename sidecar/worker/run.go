@@ -33,10 +33,7 @@ import (
 )
 
 // Sidecar is one worker sidecar. New creates it, and Run runs it.
-type Sidecar struct{ *sidecarState }
-
-// sidecarState is behind a pointer, because the released type Sidecar is comparable.
-type sidecarState struct {
+type Sidecar struct {
 	options  Options
 	registry *prometheus.Registry
 	memory   *heap.Budget // nil without a limit
@@ -71,7 +68,7 @@ func New(options Options) (*Sidecar, error) {
 	if err := json.Unmarshal([]byte(cmp.Or(options.Probes, "[]")), &probes); err != nil {
 		return nil, fmt.Errorf("decoding the app's probes: %w", err)
 	}
-	s := &Sidecar{&sidecarState{options: options, initial: document, registry: prometheus.NewRegistry()}}
+	s := &Sidecar{options: options, initial: document, registry: prometheus.NewRegistry()}
 	s.memory = heap.NewBudget(options.Log.WithName("memory"), options.MemoryLimit)
 	// The port is a lock: only the process that has bound it may touch the pod's files and sockets.
 	if options.ControlAddress != "" {

@@ -36,9 +36,6 @@ func (s *site) leases(pool *v1alpha1.WorkerPool) {
 	s.t.Helper()
 	ctx := s.t.Context()
 	pod := s.pod("leased", "worker", pool)
-	marked := pod.DeepCopy()
-	marked.Annotations = map[string]string{v1alpha1.AnnotationLease: v1alpha1.LeaseRequired}
-	must(s.t, s.env.Client.Patch(ctx, marked, client.MergeFrom(pod)))
 	testkit.Eventually(s.t, "a worker without its Lease is to come again", func() bool { return s.incarnation(pod, "a") == transport.LabelLeaseMissing })
 
 	lease := &coordinationv1.Lease{ObjectMeta: s.meta(runtimeconfig.WorkerLeaseName(string(pod.UID)))}

@@ -131,7 +131,6 @@ func (s *site) pod(name, account string) *corev1.Pod {
 	}
 	if account == "worker" {
 		pod.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(s.pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))}
-		pod.Annotations = map[string]string{v1alpha1.AnnotationLease: v1alpha1.LeaseRequired}
 	}
 	s.create(pod)
 	return pod
