@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/internal/scaling/sizing"
 )
 
@@ -283,7 +284,7 @@ func sizingSettings(pool *v1alpha1.WorkerPool) sizing.Settings {
 
 // scaleMetrics computes the numbers that the scaler would serve for the pool. It adds the reports
 // that it used to reports, because a second read could find newer ones.
-func (r *Reconciler) scaleMetrics(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker, reports flowReports) scalemetrics.Numbers {
+func (r *Reconciler) scaleMetrics(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker, reports flowReports) autoscale.Numbers {
 	read := func(flow types.NamespacedName) (flowstats.Snapshot, bool) {
 		live, found := r.Stats.Live(flow)
 		if live.Stats != nil && slices.Contains(pool.Spec.Flows, flow.Name) {
@@ -293,7 +294,7 @@ func (r *Reconciler) scaleMetrics(ctx context.Context, pool *v1alpha1.WorkerPool
 	}
 	peers, err := r.peersOf(ctx, pool)
 	if err != nil {
-		return scalemetrics.Numbers{Unknown: err.Error()}
+		return autoscale.Numbers{Unknown: err.Error()}
 	}
 	world := scalemetrics.World{Now: r.Clock.Now(), Report: read, Flows: t.flows, Pools: append(peers, *pool), Draining: t.draining}
 	return world.PoolNumbers(pool)

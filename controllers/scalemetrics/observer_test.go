@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // An observer sees every flow and pool there is, of all namespaces, with what the producers reported.
@@ -36,14 +37,14 @@ func TestTheObserver(t *testing.T) {
 	if diff := cmp.Diff(s.world.Snapshot(), got); diff != "" || len(got) != 5 {
 		t.Errorf("%d subjects; -want +got:\n%s", len(got), diff)
 	}
-	if desired, err := got.Value(poolOf("packers"), Desired); desired != 4 || err != nil {
+	if desired, err := got.Value(poolOf("packers"), autoscale.Desired); desired != 4 || err != nil {
 		t.Errorf("%d, %v", desired, err)
 	}
 }
 
 // Whoever waits is told of the next change, and of that one alone.
 func TestSignal(t *testing.T) {
-	var s Signal
+	var s autoscale.Signal
 	s.Set()
 	first, second := s.Changed(), s.Changed()
 	select {

@@ -20,50 +20,50 @@ import (
 )
 
 // Snapshot computes all numbers.
-func (w World) Snapshot() Snapshot {
-	out, flows := Snapshot{}, w.reports()
+func (w World) Snapshot() autoscale.Snapshot {
+	out, flows := autoscale.Snapshot{}, w.reports()
 	for subject, h := range flows {
 		out[subject] = h.numbers()
 		if h.unknownDepth != "" {
-			out[subject] = Numbers{UID: h.flow.UID, Unknown: h.unknownDepth}
+			out[subject] = autoscale.Numbers{UID: h.flow.UID, Unknown: h.unknownDepth}
 		}
 	}
 	shares := w.shares(flows)
 	for i := range w.Pools {
 		pool := &w.Pools[i]
-		subject := Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}
+		subject := autoscale.Subject{Kind: autoscale.Pool, Namespace: pool.Namespace, Name: pool.Name}
 		if err := panics.Catch(pool, func() { out[subject] = served(w.poolNumbers(pool, flows, shares)) }); err != nil {
-			out[subject] = Numbers{UID: pool.UID, Unknown: "the operator panicked: " + err.Error()}
+			out[subject] = autoscale.Numbers{UID: pool.UID, Unknown: "the operator panicked: " + err.Error()}
 		}
 	}
 	return out
 }
 
 // served leaves out what the scaler does not receive, so that a change of it sends no update.
-func served(n Numbers) Numbers {
+func served(n autoscale.Numbers) autoscale.Numbers {
 	n.Part = autoscale.Part{}
 	return n
 }
 
 // PoolNumbers computes the numbers of one pool. The world needs only the pool's flows, and every
 // pool that pulls from them.
-func (w World) PoolNumbers(pool *v1alpha1.WorkerPool) Numbers {
+func (w World) PoolNumbers(pool *v1alpha1.WorkerPool) autoscale.Numbers {
 	flows := w.reports()
 	return w.poolNumbers(pool, flows, w.shares(flows))
 }
 
 // reports returns what is known of each flow.
-func (w World) reports() map[Subject]heard {
-	flows := map[Subject]heard{}
+func (w World) reports() map[autoscale.Subject]heard {
+	flows := map[autoscale.Subject]heard{}
 	for i := range w.Flows {
 		flow := &w.Flows[i]
-		subject := Subject{Kind: Flow, Namespace: flow.Namespace, Name: flow.Name}
+		subject := autoscale.Subject{Kind: autoscale.Flow, Namespace: flow.Namespace, Name: flow.Name}
 		report, _ := w.Report(types.NamespacedName{Namespace: flow.Namespace, Name: flow.Name})
 		flows[subject] = listen(flow, report, w.Now)
 	}
 	for i := range w.Sources {
 		source := &w.Sources[i]
-		subject := Subject{Kind: Flow, Namespace: source.Namespace, Name: source.Spec.Flow}
+		subject := autoscale.Subject{Kind: autoscale.Flow, Namespace: source.Namespace, Name: source.Spec.Flow}
 		if h, found := flows[subject]; found {
 			flows[subject] = h.expect(source)
 		}
@@ -72,11 +72,11 @@ func (w World) reports() map[Subject]heard {
 }
 
 // poolNumbers are the work of the pool: its part of what waits and can be given out, and what its workers hold.
-func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, shares map[Subject]map[string]share) Numbers {
+func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[autoscale.Subject]heard, shares map[autoscale.Subject]map[string]share) autoscale.Numbers {
 	if err := decoding.SpecError(pool); err != nil {
-		return Numbers{UID: pool.UID, Unknown: err.Error()}
+		return autoscale.Numbers{UID: pool.UID, Unknown: err.Error()}
 	}
-	sum := Numbers{UID: pool.UID}
+	sum := autoscale.Numbers{UID: pool.UID}
 	var why, unknownDepths []string
 	exists, unheard := false, true
 	for _, source := range sources(pool) {
@@ -115,18 +115,18 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 		}
 	}
 	if !exists {
-		return Numbers{UID: pool.UID, Unknown: "none of its flows exists"}
+		return autoscale.Numbers{UID: pool.UID, Unknown: "none of its flows exists"}
 	}
 	sum.Desired = desired(pool, sum.Part)
 	// Without a flow or a depth, the numbers are a lower bound. They may add workers, but must remove none.
 	adds := sum.Desired > int64(pool.DesiredReplicas())
 	switch {
 	case len(why) > 0 && adds:
-		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard, Desired: sum.Desired, Part: sum.Part}
+		return autoscale.Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard, Desired: sum.Desired, Part: sum.Part}
 	case len(why) > 0:
-		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard}
+		return autoscale.Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard}
 	case len(unknownDepths) > 0 && (!adds || sum.Backlog == 0):
-		return Numbers{UID: pool.UID, Unknown: strings.Join(unknownDepths, "; ")}
+		return autoscale.Numbers{UID: pool.UID, Unknown: strings.Join(unknownDepths, "; ")}
 	}
 	return sum
 }
@@ -181,11 +181,11 @@ func (w World) inFlight(h heard, pool *v1alpha1.WorkerPool) (held, slots, finish
 }
 
 // sources are the flows that a pool names, each once, in order.
-func sources(pool *v1alpha1.WorkerPool) []Subject {
+func sources(pool *v1alpha1.WorkerPool) []autoscale.Subject {
 	names := slices.Compact(slices.Sorted(slices.Values(pool.Spec.Flows)))
-	out := make([]Subject, 0, len(names))
+	out := make([]autoscale.Subject, 0, len(names))
 	for _, name := range names {
-		out = append(out, Subject{Kind: Flow, Namespace: pool.Namespace, Name: name})
+		out = append(out, autoscale.Subject{Kind: autoscale.Flow, Namespace: pool.Namespace, Name: name})
 	}
 	return out
 }

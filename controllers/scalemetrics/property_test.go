@@ -10,6 +10,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -159,7 +160,7 @@ func TestOnlyWorkingFlowsAddWorkers(t *testing.T) {
 		}
 		s.pool("x", 1, flowNames, func(p *v1alpha1.WorkerPool) { p.Spec.Replicas = &replicas })
 		want := max(jobs["working"], min(jobs["working"]+jobs["failing"], int64(max(replicas, 1))))
-		got, err := s.world.Snapshot().Value(poolOf("x"), Desired)
+		got, err := s.world.Snapshot().Value(poolOf("x"), autoscale.Desired)
 		if keeps := jobs["unknown"] > 0 && want <= int64(replicas); keeps != (err != nil) || err == nil && got != want {
 			t.Fatalf("desired is %d (%v) with %d replicas and the jobs %v", got, err, replicas, jobs)
 		}

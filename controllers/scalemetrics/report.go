@@ -9,6 +9,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -61,12 +62,12 @@ func (h heard) expect(source *v1alpha1.JobSource) heard {
 
 // numbers are those of the flow itself: facts, whatever its pools can do about them. The backlog
 // includes the brokers' depths, because a source stores only a few jobs ahead of the workers.
-func (h heard) numbers() Numbers {
+func (h heard) numbers() autoscale.Numbers {
 	backlog := bounded(h.report.GetBacklogJobs())
 	for _, source := range flowstats.FeedingSources(h.report) {
 		backlog += bounded(source.GetDepth())
 	}
-	return Numbers{
+	return autoscale.Numbers{
 		UID: h.flow.UID, Unknown: h.unknown, Unheard: h.unheard,
 		Deferred: max(backlog-h.startable(), 0),
 		Backlog:  backlog, InFlight: bounded(h.report.GetInFlight()), OldestAge: bounded(h.report.GetOldestBacklogAgeSeconds()),

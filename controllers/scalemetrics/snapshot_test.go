@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/waits"
@@ -26,147 +27,147 @@ func TestNumbers(t *testing.T) {
 	both := []string{"orders", "returns"}
 	cases := map[string]struct {
 		stage *stage
-		of    Subject
-		want  Numbers
+		of    autoscale.Subject
+		want  autoscale.Numbers
 	}{
 		"an idle flow": {
-			newStage().reported("orders", 0, nil), flowOf("orders"), Numbers{},
+			newStage().reported("orders", 0, nil), flowOf("orders"), autoscale.Numbers{},
 		},
 		"a busy flow": {
-			newStage().reported("orders", 9, holding("packers", 2, 3, 1)), flowOf("orders"), Numbers{Backlog: 9, InFlight: 6, OldestAge: 7},
+			newStage().reported("orders", 9, holding("packers", 2, 3, 1)), flowOf("orders"), autoscale.Numbers{Backlog: 9, InFlight: 6, OldestAge: 7},
 		},
 		"an idle pool": {
-			newStage().reported("orders", 0, holding("packers", 3, 0, 0)).pool("packers", 1, orders), poolOf("packers"), Numbers{},
+			newStage().reported("orders", 0, holding("packers", 3, 0, 0)).pool("packers", 1, orders), poolOf("packers"), autoscale.Numbers{},
 		},
 		"work that nobody has confirmed is no zero, although nothing waits": {
 			newStage().reported("orders", 0, holding("packers", 1, 1, 1)).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{InFlight: 1, Desired: 1},
+			autoscale.Numbers{InFlight: 1, Desired: 1},
 		},
 		"a few slow jobs ask for a few workers": {
 			newStage().reported("orders", 0, holding("packers", 1, 4, 1)).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{InFlight: 4, Desired: 4},
+			autoscale.Numbers{InFlight: 4, Desired: 4},
 		},
 		"a few slow jobs fit one worker of many slots": {
 			newStage().reported("orders", 0, holding("packers", 4, 1, 1)).pool("packers", 10, orders), poolOf("packers"),
-			Numbers{InFlight: 4, Desired: 1},
+			autoscale.Numbers{InFlight: 4, Desired: 1},
 		},
 		"waiting and in flight add up and are rounded up": {
 			newStage().reported("orders", 7, holding("packers", 2, 2, 2)).pool("packers", 5, orders), poolOf("packers"),
-			Numbers{Backlog: 7, InFlight: 4, OldestAge: 7, Desired: 3},
+			autoscale.Numbers{Backlog: 7, InFlight: 4, OldestAge: 7, Desired: 3},
 		},
 		"one job that waits wakes a pool of many slots": {
-			newStage().reported("orders", 1, nil).pool("packers", 1000, orders), poolOf("packers"), Numbers{Backlog: 1, OldestAge: 7, Desired: 1},
+			newStage().reported("orders", 1, nil).pool("packers", 1000, orders), poolOf("packers"), autoscale.Numbers{Backlog: 1, OldestAge: 7, Desired: 1},
 		},
 		"a pool counts what its own workers hold": {
 			newStage().reported("orders", 0, append(holding("packers", 1, 2, 1), holding("others", 3, 5, 1)...)).pool("packers", 1, orders).pool("others", 1, orders),
-			poolOf("packers"), Numbers{InFlight: 2, Desired: 2},
+			poolOf("packers"), autoscale.Numbers{InFlight: 2, Desired: 2},
 		},
 		"pools share what waits, rounded up": {
 			newStage().reported("orders", 7, nil).pool("packers", 1, orders).pool("others", 1, orders), poolOf("packers"),
-			Numbers{Backlog: 4, OldestAge: 7, Desired: 4},
+			autoscale.Numbers{Backlog: 4, OldestAge: 7, Desired: 4},
 		},
 		"a pool of the same name elsewhere takes no part": {
 			newStage().reported("orders", 7, nil).pool("packers", 1, orders).
 				pool("packers", 1, orders, func(p *v1alpha1.WorkerPool) { p.Namespace = "elsewhere" }), poolOf("packers"),
-			Numbers{Backlog: 7, OldestAge: 7, Desired: 7},
+			autoscale.Numbers{Backlog: 7, OldestAge: 7, Desired: 7},
 		},
 		"a pool that is deleted takes no part": {
 			newStage().reported("orders", 7, nil).pool("packers", 1, orders).pool("others", 1, orders, deleting), poolOf("packers"),
-			Numbers{Backlog: 7, OldestAge: 7, Desired: 7},
+			autoscale.Numbers{Backlog: 7, OldestAge: 7, Desired: 7},
 		},
 		"and has only what it holds": {
 			newStage().reported("orders", 7, holding("others", 1, 1, 1)).pool("packers", 1, orders).pool("others", 1, orders, deleting), poolOf("others"),
-			Numbers{InFlight: 1, Desired: 1},
+			autoscale.Numbers{InFlight: 1, Desired: 1},
 		},
 		"a pool that the flow refuses takes no part": {
 			newStage().reported("orders", 7, nil).pool("packers", 1, orders).pool("others", 1, orders).onlyFor("orders", "packer", "packers"), poolOf("packers"),
-			Numbers{Backlog: 7, OldestAge: 7, Desired: 7},
+			autoscale.Numbers{Backlog: 7, OldestAge: 7, Desired: 7},
 		},
 		"and is asked for nothing": {
 			newStage().reported("orders", 7, nil).pool("packers", 1, orders).pool("others", 1, orders).onlyFor("orders", "packer", "packers"), poolOf("others"),
-			Numbers{},
+			autoscale.Numbers{},
 		},
 		"a pool of two flows adds them up": {
 			newStage().reported("orders", 3, holding("packers", 1, 1, 1)).reported("returns", 2, holding("packers", 1, 1, 1)).pool("packers", 2, both), poolOf("packers"),
-			Numbers{Backlog: 5, InFlight: 2, OldestAge: 7, Desired: 4},
+			autoscale.Numbers{Backlog: 5, InFlight: 2, OldestAge: 7, Desired: 4},
 		},
 		"a flow that is named twice counts once": {
-			newStage().reported("orders", 3, nil).pool("packers", 1, []string{"orders", "orders"}), poolOf("packers"), Numbers{Backlog: 3, OldestAge: 7, Desired: 3},
+			newStage().reported("orders", 3, nil).pool("packers", 1, []string{"orders", "orders"}), poolOf("packers"), autoscale.Numbers{Backlog: 3, OldestAge: 7, Desired: 3},
 		},
 		"a flow that is missing does not hide the other": {
-			newStage().reported("orders", 3, nil).pool("packers", 1, both), poolOf("packers"), Numbers{Backlog: 3, OldestAge: 7, Desired: 3},
+			newStage().reported("orders", 3, nil).pool("packers", 1, both), poolOf("packers"), autoscale.Numbers{Backlog: 3, OldestAge: 7, Desired: 3},
 		},
 		"a suspended flow keeps its backlog": {
 			newStage().reported("orders", 9, holding("packers", 1, 2, 1), state(runtimeconfig.StateSuspended)).pool("packers", 1, orders), flowOf("orders"),
-			Numbers{Backlog: 9, InFlight: 2, OldestAge: 7},
+			autoscale.Numbers{Backlog: 9, InFlight: 2, OldestAge: 7},
 		},
 		"which asks its pool for nothing, but what is in flight does": {
 			newStage().reported("orders", 9, holding("packers", 1, 2, 1), state(runtimeconfig.StateSuspended)).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{InFlight: 2, Desired: 2},
+			autoscale.Numbers{InFlight: 2, Desired: 2},
 		},
 		"a flow that takes nothing in any more is worked off": {
-			newStage().reported("orders", 9, nil, state(runtimeconfig.StateDraining)).pool("packers", 1, orders), poolOf("packers"), Numbers{Backlog: 9, OldestAge: 7, Desired: 9},
+			newStage().reported("orders", 9, nil, state(runtimeconfig.StateDraining)).pool("packers", 1, orders), poolOf("packers"), autoscale.Numbers{Backlog: 9, OldestAge: 7, Desired: 9},
 		},
 		"what an evicted worker runs asks for its replacement": {
 			newStage().reported("orders", 0, []*protocolv1.BoundWorker{{Pool: "packers", PodUid: "evicted", InFlight: 1, Started: 1, Draining: true}}).pool("packers", 1, orders),
-			poolOf("packers"), Numbers{InFlight: 1, Desired: 1},
+			poolOf("packers"), autoscale.Numbers{InFlight: 1, Desired: 1},
 		},
 		"what draining workers run asks for no other worker": {
 			newStage().reported("orders", 0, append(holding("packers", 2, 1, 1), draining(holding("packers", 2, 3, 1))...)).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{InFlight: 8, Desired: 6}, // 2 run, and 4 will be handed back
+			autoscale.Numbers{InFlight: 8, Desired: 6}, // 2 run, and 4 will be handed back
 		},
 		"a job limit below the concurrency bounds a worker's slots": {
 			newStage().reported("orders", 4, nil).pool("packers", 10, orders, func(p *v1alpha1.WorkerPool) { p.Spec.MaxJobsPerWorker = 1 }), poolOf("packers"),
-			Numbers{Backlog: 4, OldestAge: 7, Desired: 4},
+			autoscale.Numbers{Backlog: 4, OldestAge: 7, Desired: 4},
 		},
 		"the free slots of a worker at its job limit take no job": {
 			newStage().reported("orders", 1, []*protocolv1.BoundWorker{{Pool: "packers", InFlight: 1, Started: 1, Replace: uint32(protocol.ReplaceJobLimit)}}, wanting(2, 0)).
 				pool("packers", 10, orders), poolOf("packers"),
-			Numbers{Backlog: 1, InFlight: 1, OldestAge: 7, Desired: 2},
+			autoscale.Numbers{Backlog: 1, InFlight: 1, OldestAge: 7, Desired: 2},
 		},
 		"a million jobs on three ordered keys need three slots": {
 			newStage().reported("orders", 999_999, holding("packers", 1, 1, 1), wanting(3, 999_997)).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{Backlog: 999_999, Deferred: 999_997, InFlight: 1, OldestAge: 7, Desired: 3},
+			autoscale.Numbers{Backlog: 999_999, Deferred: 999_997, InFlight: 1, OldestAge: 7, Desired: 3},
 		},
 		"jobs for tomorrow need no worker": {
-			newStage().reported("orders", 50, nil, wanting(0, 0)).pool("packers", 1, orders), poolOf("packers"), Numbers{Backlog: 50, Deferred: 50, OldestAge: 7},
+			newStage().reported("orders", 50, nil, wanting(0, 0)).pool("packers", 1, orders), poolOf("packers"), autoscale.Numbers{Backlog: 50, Deferred: 50, OldestAge: 7},
 		},
 		"and are deferred in their flow": {
-			newStage().reported("orders", 50, nil, wanting(2, 0)), flowOf("orders"), Numbers{Backlog: 50, Deferred: 48, OldestAge: 7},
+			newStage().reported("orders", 50, nil, wanting(2, 0)), flowOf("orders"), autoscale.Numbers{Backlog: 50, Deferred: 48, OldestAge: 7},
 		},
 		"pools keep their own running jobs and share the other wanted slots": {
 			newStage().reported("orders", 100, append(holding("packers", 1, 1, 1), holding("others", 5, 1, 1)...), wanting(10, 96)).
 				pool("packers", 1, orders).pool("others", 1, orders), poolOf("packers"),
-			Numbers{Backlog: 50, Deferred: 48, InFlight: 1, OldestAge: 7, Desired: 3},
+			autoscale.Numbers{Backlog: 50, Deferred: 48, InFlight: 1, OldestAge: 7, Desired: 3},
 		},
 		"a pool adds the wanted slots of one flow to the backlog of an older producer": {
 			newStage().reported("orders", 100, nil, wanting(3, 97)).reported("returns", 4, nil).pool("packers", 2, both), poolOf("packers"),
-			Numbers{Backlog: 104, Deferred: 97, OldestAge: 7, Desired: 4},
+			autoscale.Numbers{Backlog: 104, Deferred: 97, OldestAge: 7, Desired: 4},
 		},
 		"jobs that workers hold beyond a limit need no slot": {
 			newStage().reported("orders", 0, holding("packers", 2, 10, 1), wanting(2, 18)).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{InFlight: 20, Desired: 2},
+			autoscale.Numbers{InFlight: 20, Desired: 2},
 		},
 		"a rollout keeps the slots of ordered keys": {
 			newStage().reported("orders", 100, draining(holding("packers", 3, 1, 1)), wanting(3, 100), func(s *flowstats.Snapshot) {
 				s.Stats.Jobs.Waits = []int64{waits.KeyBusy: 100}
 			}).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{Backlog: 100, Deferred: 100, InFlight: 3, OldestAge: 7, Desired: 3},
+			autoscale.Numbers{Backlog: 100, Deferred: 100, InFlight: 3, OldestAge: 7, Desired: 3},
 		},
 		"but none for jobs behind a dead letter": {
 			newStage().reported("orders", 100, draining(holding("packers", 3, 1, 1)), wanting(3, 100), func(s *flowstats.Snapshot) {
 				s.Stats.Jobs.Waits = []int64{waits.KeyBusy: 1, waits.KeyDead: 99}
 			}).pool("packers", 1, orders), poolOf("packers"),
-			Numbers{Backlog: 100, Deferred: 100, InFlight: 3, OldestAge: 7, Desired: 1},
+			autoscale.Numbers{Backlog: 100, Deferred: 100, InFlight: 3, OldestAge: 7, Desired: 1},
 		},
 		"a suspended flow wants no further slot": {
 			newStage().reported("orders", 100, holding("packers", 1, 1, 1), wanting(3, 98), state(runtimeconfig.StateSuspended)).pool("packers", 1, orders),
-			poolOf("packers"), Numbers{InFlight: 1, Desired: 1},
+			poolOf("packers"), autoscale.Numbers{InFlight: 1, Desired: 1},
 		},
 		"nonsense is bounded": {
 			newStage().reported("orders", 1<<62, []*protocolv1.BoundWorker{{Pool: "packers", InFlight: -5}}, func(s *flowstats.Snapshot) { s.Stats.InFlight = -5 }).
 				reported("returns", 1<<62, nil).pool("packers", 0, both), poolOf("packers"),
-			Numbers{Backlog: 2 * most, OldestAge: 7, Desired: 2 * most},
+			autoscale.Numbers{Backlog: 2 * most, OldestAge: 7, Desired: 2 * most},
 		},
 	}
 	for name, tc := range cases {
@@ -217,11 +218,11 @@ func TestUnknown(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			got := tc.stage.reported("returns", 5, nil).pool("packers", 5, []string{"orders", "returns"}).world.Snapshot()
-			for _, subject := range []Subject{flowOf("orders"), poolOf("packers")} {
-				for _, metric := range []Metric{Backlog, InFlight, OldestAge, Desired} {
+			for _, subject := range []autoscale.Subject{flowOf("orders"), poolOf("packers")} {
+				for _, metric := range []autoscale.Metric{autoscale.Backlog, autoscale.InFlight, autoscale.OldestAge, autoscale.Desired} {
 					value, err := got.Value(subject, metric)
-					unknown, ok := errors.AsType[*UnknownError](err)
-					if !ok || value != 0 || metric != Desired && !strings.Contains(unknown.Why, tc.why) {
+					unknown, ok := errors.AsType[*autoscale.UnknownError](err)
+					if !ok || value != 0 || metric != autoscale.Desired && !strings.Contains(unknown.Why, tc.why) {
 						t.Errorf("%s of %s is %d, %v", metric, subject, value, err)
 					}
 				}
@@ -229,10 +230,10 @@ func TestUnknown(t *testing.T) {
 					t.Errorf("%s is unheard: %v, want %v", subject, got[subject].Unheard, tc.unheard)
 				}
 			}
-			if _, err := got.Value(poolOf("packers"), Desired); !strings.Contains(err.Error(), "flow orders: its ") || strings.Contains(err.Error(), "returns") {
+			if _, err := got.Value(poolOf("packers"), autoscale.Desired); !strings.Contains(err.Error(), "flow orders: its ") || strings.Contains(err.Error(), "returns") {
 				t.Errorf("the pool does not say which flow it is: %v", err)
 			}
-			if value, err := got.Value(flowOf("returns"), Backlog); value != 5 || err != nil {
+			if value, err := got.Value(flowOf("returns"), autoscale.Backlog); value != 5 || err != nil {
 				t.Errorf("the other flow: %d, %v", value, err)
 			}
 		})
@@ -242,7 +243,7 @@ func TestUnknown(t *testing.T) {
 // A report is good for as long as it may be old.
 func TestAReportIsGoodForAsLongAsItIsFresh(t *testing.T) {
 	s := newStage().reported("orders", 9, nil, func(s *flowstats.Snapshot) { s.At = noon.Add(-flowstats.FreshFor) })
-	if got, err := s.world.Snapshot().Value(flowOf("orders"), Backlog); got != 9 || err != nil {
+	if got, err := s.world.Snapshot().Value(flowOf("orders"), autoscale.Backlog); got != 9 || err != nil {
 		t.Errorf("%d, %v", got, err)
 	}
 }
@@ -258,19 +259,19 @@ func TestUnheardIsOnlyWhoHasNothingWorse(t *testing.T) {
 func TestNoSuchNumber(t *testing.T) {
 	got := newStage().reported("orders", 1, nil).pool("packers", 1, []string{"gone"}).world.Snapshot()
 	for _, tc := range []struct {
-		of     Subject
-		metric Metric
+		of     autoscale.Subject
+		metric autoscale.Metric
 		why    string
 	}{
-		{flowOf("gone"), Backlog, "there is no such flow"},
-		{poolOf("gone"), Desired, "there is no such pool"},
-		{Subject{Kind: Flow, Namespace: "elsewhere", Name: "orders"}, Backlog, "there is no such flow"},
-		{flowOf("orders"), Desired, "a flow has no metric of that name"},
+		{flowOf("gone"), autoscale.Backlog, "there is no such flow"},
+		{poolOf("gone"), autoscale.Desired, "there is no such pool"},
+		{autoscale.Subject{Kind: autoscale.Flow, Namespace: "elsewhere", Name: "orders"}, autoscale.Backlog, "there is no such flow"},
+		{flowOf("orders"), autoscale.Desired, "a flow has no metric of that name"},
 		{flowOf("orders"), "speed", "a flow has no metric of that name"},
-		{poolOf("packers"), Desired, "none of its flows exists"},
+		{poolOf("packers"), autoscale.Desired, "none of its flows exists"},
 	} {
 		value, err := got.Value(tc.of, tc.metric)
-		if unknown, ok := errors.AsType[*UnknownError](err); !ok || value != 0 || !strings.Contains(unknown.Why, tc.why) || unknown.Subject != tc.of || unknown.Metric != tc.metric {
+		if unknown, ok := errors.AsType[*autoscale.UnknownError](err); !ok || value != 0 || !strings.Contains(unknown.Why, tc.why) || unknown.Subject != tc.of || unknown.Metric != tc.metric {
 			t.Errorf("%s of %s: %d, %v", tc.metric, tc.of, value, err)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 // shares divides the demand of each flow among the pools that can take its jobs.
-func (w World) shares(flows map[Subject]heard) map[Subject]map[string]share {
-	takers := map[Subject][]taker{}
+func (w World) shares(flows map[autoscale.Subject]heard) map[autoscale.Subject]map[string]share {
+	takers := map[autoscale.Subject][]taker{}
 	for i := range w.Pools {
 		for _, source := range sources(&w.Pools[i]) {
 			if h, found := flows[source]; found && h.givesOut() && takes(&w.Pools[i], h.flow) {
@@ -23,7 +23,7 @@ func (w World) shares(flows map[Subject]heard) map[Subject]map[string]share {
 			}
 		}
 	}
-	shares := make(map[Subject]map[string]share, len(takers))
+	shares := make(map[autoscale.Subject]map[string]share, len(takers))
 	for source, pools := range takers {
 		shares[source] = divide(flows[source].startable(), pools)
 	}

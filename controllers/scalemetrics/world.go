@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/flowstats"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // World is all that a Snapshot depends on. Nothing in it is changed.
@@ -40,7 +41,7 @@ type Observer struct {
 }
 
 // Snapshot returns the numbers of this moment. It fails where the cache does.
-func (o *Observer) Snapshot(ctx context.Context) (Snapshot, error) {
+func (o *Observer) Snapshot(ctx context.Context) (autoscale.Snapshot, error) {
 	var flows v1alpha1.WorkPullingFlowList
 	if err := o.Objects.List(ctx, &flows, client.UnsafeDisableDeepCopy); err != nil {
 		return nil, fmt.Errorf("listing the flows: %w", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -31,8 +32,12 @@ func newStage() *stage {
 
 func uidOf(name string) types.UID { return types.UID(name + "-uid") }
 
-func flowOf(name string) Subject { return Subject{Kind: Flow, Namespace: "shop", Name: name} }
-func poolOf(name string) Subject { return Subject{Kind: Pool, Namespace: "shop", Name: name} }
+func flowOf(name string) autoscale.Subject {
+	return autoscale.Subject{Kind: autoscale.Flow, Namespace: "shop", Name: name}
+}
+func poolOf(name string) autoscale.Subject {
+	return autoscale.Subject{Kind: autoscale.Pool, Namespace: "shop", Name: name}
+}
 
 func keyOf(name string) types.NamespacedName {
 	return types.NamespacedName{Namespace: "shop", Name: name}

@@ -14,9 +14,9 @@ import (
 
 	"github.com/workpulling/workpulling/controllers/certs"
 	"github.com/workpulling/workpulling/controllers/metrics"
-	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/app/scaler"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -97,8 +97,8 @@ func registerSource(r registry) {
 
 func registerOperator(r registry) {
 	metrics.RegisterRefusedReports(r, func() map[transport.Label]uint64 { return map[transport.Label]uint64{transport.LabelTokenMissing: 1} })
-	metrics.RegisterScaleMetrics(r, func() scalemetrics.Snapshot {
-		return scalemetrics.Snapshot{{Kind: scalemetrics.Flow, Name: "flow"}: {}, {Kind: scalemetrics.Pool, Name: "pool"}: {}}
+	metrics.RegisterScaleMetrics(r, func() autoscale.Snapshot {
+		return autoscale.Snapshot{{Kind: autoscale.Flow, Name: "flow"}: {}, {Kind: autoscale.Pool, Name: "pool"}: {}}
 	})
 	m := metrics.NewOperator(r, authority{})
 	m.FlowCertificate("namespace", "flow", time.Unix(0, 0))
@@ -112,13 +112,13 @@ func registerOperator(r registry) {
 
 func registerScaler(r registry) {
 	counted := scaler.NewRequestMetrics(r).Count("keda", silent{})
-	_, _ = counted.Value(scalemetrics.Subject{}, scalemetrics.Backlog)
+	_, _ = counted.Value(autoscale.Subject{}, autoscale.Backlog)
 	telemetry.RegisterCertificate(r, served{}, func() (transport.Bundle, error) { return transport.Bundle{}, nil })
 }
 
-type silent struct{ scalemetrics.Source }
+type silent struct{ autoscale.Source }
 
-func (silent) Value(scalemetrics.Subject, scalemetrics.Metric) (int64, error) { return 0, nil }
+func (silent) Value(autoscale.Subject, autoscale.Metric) (int64, error) { return 0, nil }
 
 type served struct{}
 

@@ -16,9 +16,9 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/controllers/flowstats"
-	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -191,9 +191,9 @@ func (w *world) startCollector() {
 		TLS: serving, Registry: w.reports, Log: logr.Discard(),
 		Identify: flowstats.TokenIdentity(w.cluster.client(w.t), judge),
 	}
-	var changes scalemetrics.Signal
+	var changes autoscale.Signal
 	feed := &scalerfeed.Server{
-		Look:    func(context.Context) (scalemetrics.Snapshot, error) { return scalemetrics.Snapshot{}, nil },
+		Look:    func(context.Context) (autoscale.Snapshot, error) { return autoscale.Snapshot{}, nil },
 		Changed: changes.Changed, Judge: judge, Namespace: operatorNamespace, ServiceAccount: "scaler", TurnAway: server.TurnAway, Clock: clock.RealClock{},
 	}
 	server.Beside = feed.Register

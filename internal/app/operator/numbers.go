@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/disruption"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // observeNumbers prepares the numbers that autoscalers go by, and learns of everything that may change them.
@@ -65,7 +66,7 @@ func (o *Operator) draining(ctx context.Context) (map[string]bool, error) {
 const scrapeTimeout = 5 * time.Second
 
 // measure returns the numbers that this process has to tell: none where it does not lead, for then no producer reports to it.
-func (o *Operator) measure() scalemetrics.Snapshot {
+func (o *Operator) measure() autoscale.Snapshot {
 	select {
 	case <-o.manager.Elected():
 	default:

@@ -39,6 +39,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/workercontrol"
 	"github.com/workpulling/workpulling/internal/app/operator/accounts"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // The metrics endpoint asks who scrapes it, and whether they may. The rights in the operator's own namespace (the leader's Lease and the
@@ -69,7 +70,7 @@ type Operator struct {
 	sources bool
 	numbers *scalemetrics.Observer
 	// changes is set whenever numbers may have changed.
-	changes scalemetrics.Signal
+	changes autoscale.Signal
 }
 
 // Parts replaces parts of an operator in a test; nil members are the real ones.

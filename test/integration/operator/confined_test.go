@@ -22,7 +22,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/children"
-	"github.com/workpulling/workpulling/controllers/scalemetrics"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 	"github.com/workpulling/workpulling/test/integration/environment"
@@ -111,8 +111,8 @@ var _ = Describe("An operator without rights on the whole cluster", func() {
 
 		By("having the scaler follow, by the same keys, from a namespace of whose pods it sees none")
 		numbers := follow(callerOf(ctx, own, scalerAccount, watched))
-		Eventually(numberOf(numbers, scalemetrics.Pool, watched, poolName, scalemetrics.Desired)).Should(Equal(int64(7)))
-		Expect(numberOf(numbers, scalemetrics.Flow, other, flowName, scalemetrics.Backlog)()).Error().To(MatchError(ContainSubstring("there is no such flow")))
+		Eventually(numberOf(numbers, autoscale.Pool, watched, poolName, autoscale.Desired)).Should(Equal(int64(7)))
+		Expect(numberOf(numbers, autoscale.Flow, other, flowName, autoscale.Backlog)()).Error().To(MatchError(ContainSubstring("there is no such flow")))
 		Expect(refusalOf(ctx, callerOf(ctx, watched, scalerAccount, watched))).To(Equal(codes.PermissionDenied))
 
 		By("binding no ClusterRole, and leaving other namespaces alone")

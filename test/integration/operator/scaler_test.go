@@ -17,9 +17,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/test/builders"
@@ -79,9 +79,9 @@ func refusalOf(ctx SpecContext, peer transport.Peer) codes.Code {
 	return status.Code(err)
 }
 
-func numberOf(c *scalerfeed.Client, kind scalemetrics.Kind, namespace, name string, metric scalemetrics.Metric) func() (int64, error) {
+func numberOf(c *scalerfeed.Client, kind autoscale.Kind, namespace, name string, metric autoscale.Metric) func() (int64, error) {
 	return func() (int64, error) {
-		return c.Value(scalemetrics.Subject{Kind: kind, Namespace: namespace, Name: name}, metric)
+		return c.Value(autoscale.Subject{Kind: kind, Namespace: namespace, Name: name}, metric)
 	}
 }
 
@@ -99,10 +99,10 @@ var _ = Describe("The numbers for autoscalers", func() {
 
 		By("being unknown before the producer reports")
 		c := follow(peer)
-		desired, backlog := numberOf(c, scalemetrics.Pool, namespace, poolName, scalemetrics.Desired), numberOf(c, scalemetrics.Flow, namespace, flowName, scalemetrics.Backlog)
+		desired, backlog := numberOf(c, autoscale.Pool, namespace, poolName, autoscale.Desired), numberOf(c, autoscale.Flow, namespace, flowName, autoscale.Backlog)
 		Eventually(func() string {
 			_, err := desired()
-			if unknown, ok := errors.AsType[*scalemetrics.UnknownError](err); ok {
+			if unknown, ok := errors.AsType[*autoscale.UnknownError](err); ok {
 				return unknown.Why
 			}
 			return ""
