@@ -31,8 +31,7 @@ var (
 	ErrBatchLimit = errors.New("workpulling: the batch is too large for ManualAcknowledge")
 	// ErrUnknown: no job is known under this ID, or it was settled so long ago that it is forgotten.
 	ErrUnknown = errors.New("workpulling: unknown job")
-	// ErrUnsupported means that the producer or its queue lacks a feature, as those of the first
-	// release do. The text names the feature.
+	// ErrUnsupported means that the producer or its queue lacks a feature. The text names the feature.
 	// A submitted job was not stored, unless the error also matches ErrUnavailable.
 	ErrUnsupported = fmt.Errorf("workpulling: %w", errors.ErrUnsupported)
 	// ErrForbidden means that the producer does not accept a Client's token, or that it lacks a right.

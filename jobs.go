@@ -3,14 +3,12 @@ package workpulling
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -160,17 +158,12 @@ func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation,
 }
 
 // ForceCancel is Cancel, and applies the pool's hang policy to a running handler at once. It needs the
-// verb cancel. After ErrCannotForce nothing has changed. A producer that is too old cancels without
-// force, and the error is ErrUnsupported.
+// verb cancel. After ErrCannotForce nothing has changed.
 func (c jobClient) ForceCancel(ctx context.Context, id, reason string) (Cancellation, error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
 	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: protocol.ClipReason(reason), Force: true})
-	done := Cancellation{Cancelled: response.GetCancelled(), HangPolicy: response.GetHangPolicy()}
-	if err == nil && !done.Cancelled && done.HangPolicy == "" {
-		return done, fmt.Errorf("%w by this producer: its release is too old, so it cancelled the job without force; upgrade it", ErrUnsupported)
-	}
-	return done, callError(ctx, err)
+	return Cancellation{Cancelled: response.GetCancelled(), HangPolicy: response.GetHangPolicy()}, callError(ctx, err)
 }
 
 // CancelJobs cancels one page of jobs. The filter must not be empty;
@@ -351,8 +344,7 @@ type JobFilter struct {
 	After int64
 	// Limit is 100 by default and at most 1,000. For CancelJobs, both are 10,000.
 	Limit int
-	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one. A producer that is too
-	// old for Type or Since does nothing, and the error is ErrUnsupported.
+	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one.
 	Type string
 	// Since selects the jobs that were stored or have ended at that time or later.
 	Since time.Time
@@ -389,7 +381,7 @@ type BulkCancellation struct {
 
 func (f JobFilter) encode() *pb.JobFilter {
 	filter := &pb.JobFilter{
-		State: jobjson.CanonicalState(string(f.State)), Key: f.Key, IdPrefix: f.IDPrefix, Type: f.Type, After: f.After, Limit: limit32(f.Limit),
+		State: string(f.State), Key: f.Key, IdPrefix: f.IDPrefix, Type: f.Type, After: f.After, Limit: limit32(f.Limit),
 	}
 	if !f.Since.IsZero() {
 		filter.Since = timestamppb.New(f.Since)

@@ -106,9 +106,6 @@ func (s *appStream) run(ctx context.Context, socket string) error {
 func (s *appStream) receive(ctx context.Context, frame *appv1.SidecarFrame) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.welcomed && !slices.Contains(frame.GetWelcome().GetCapabilities(), "limits") {
-		slog.Warn("workpulling: the sidecar is too old to apply TaskOptions; upgrade Workpulling, and restart the pool's workers")
-	}
 	s.welcomed = true
 	if notice := frame.GetDrain(); notice.GetDraining() {
 		var left *time.Duration

@@ -11,7 +11,7 @@ import (
 
 var errUniqueNeedsSubmit = fmt.Errorf("%w: only Submit takes a job with the option Unique", protocol.ErrInvalid)
 
-// submitUnique uses a call of its own, because an older producer would store a job of the stream without merging.
+// submitUnique uses a call of its own, because the stream stores every job without merging.
 func (s *submitter) submitUnique(ctx context.Context, job Job) (Receipt, error) {
 	wire := protocol.Job{MessageID: job.ID, Headers: job.Options.addTo(job.Headers), Payload: job.Payload}
 	if err := wire.Validate(protocol.MaxPayloadBytes); err != nil {

@@ -37,8 +37,8 @@ func (f *Flow) Batch(ctx context.Context, batch string) (Batch, error) {
 	return b, err
 }
 
-// CountLostResults is Batch, and also sets Batch.Results unless the producer is too old. It makes the
-// producer read the whole batch, so do not poll it.
+// CountLostResults is Batch, and also sets Batch.Results. It makes the producer
+// read the whole batch, so do not poll it.
 func (f *Flow) CountLostResults(ctx context.Context, batch string) (Batch, error) {
 	path, err := f.resolveBatch(ctx, batch)
 	if err != nil {

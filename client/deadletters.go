@@ -43,7 +43,7 @@ func (f DeadLetterFilter) query() url.Values {
 	query := queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timetext.FormatTime(f.From), "to", timetext.FormatTime(f.To))
 	if f.Type != "" {
 		query.Set("type", f.Type)
-		query.Set("all", "false") // older producers ignore type, but refuse this value
+		query.Set("all", "false") // sent until 0.9, because producers of 0.7 demand it beside other filters
 	}
 	return query
 }
@@ -61,8 +61,7 @@ type DeadLetterGroup struct {
 // DeadLetterBreakdown is a group with its counts by type.
 type DeadLetterBreakdown struct {
 	DeadLetterGroup
-	// Types is keyed by the values for DeadLetterFilter.Type. It is nil if no job of the group has a type,
-	// or the producer is too old to say.
+	// Types is keyed by the values for DeadLetterFilter.Type. It is nil if no job of the group has a type.
 	Types map[string]int `json:"types,omitempty"`
 }
 

@@ -326,7 +326,7 @@ var diagnoses = map[string]struct {
 		},
 		"OK Working: 1 job is running and 0 waiting.",
 	},
-	"a producer of the first release": {
+	"a status without the phases of its jobs": {
 		func(o *observation) {
 			o.report, o.flow.Status.Backlog, o.flow.Status.InFlight = nil, ptr.To[int64](7), ptr.To[int64](2)
 		},

@@ -14,7 +14,7 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrUnavailable means that the cluster, run or producer cannot answer now. Repeating is safe.
 	ErrUnavailable = errors.New("unavailable")
-	// ErrUnsupported means that the producer or its queue lacks a feature.
+	// ErrUnsupported means that the producer or the cluster's CRDs lack a feature.
 	ErrUnsupported = errors.ErrUnsupported
 	// ErrInvalid means that the request breaks a rule.
 	ErrInvalid = errors.New("invalid")

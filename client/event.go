@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
@@ -25,7 +24,7 @@ type Event struct {
 	Source string
 	// Attributes are the CloudEvents attributes that no other field holds, such as type and subject.
 	Attributes map[string]string
-	// ReplaceByID is set if the event has no Source, and the producer supports Flow.Replace.
+	// ReplaceByID is set if the event has no Source, so that only Flow.Replace can take the place of its job.
 	ReplaceByID bool
 }
 
@@ -60,12 +59,8 @@ func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
 	for _, name := range []string{"specversion", "source", "id", "datacontenttype"} {
 		delete(e.Attributes, name)
 	}
-	if e.Source == "" {
-		var supported []string
-		supported, err = (&submitter{flow: f}).capabilities(ctx, access.Admin, false)
-		e.ReplaceByID = slices.Contains(supported, "replace-by-id")
-	}
-	return e, err
+	e.ReplaceByID = e.Source == ""
+	return e, nil
 }
 
 // splitID returns a source and an id of which a producer makes jobID, or empty strings. It tries the

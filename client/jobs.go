@@ -20,7 +20,7 @@ import (
 type Content struct {
 	ContentType string
 	Body        []byte
-	// Sequence is that of a result's job, which may have replaced another. An older producer leaves it 0.
+	// Sequence is that of a result's job, which may have replaced another.
 	Sequence int64
 }
 
@@ -30,20 +30,19 @@ type JobFilter struct {
 	// final steps that wait for a person. "succeeded" means "confirmed".
 	State string
 	Key   string
-	// IDPrefix is the start of Job.ID. A producer that is too old for it answers ErrInvalid.
+	// IDPrefix is the start of Job.ID.
 	IDPrefix string
 	// Batch names a batch as for Flow.Batch. Its jobs are listed in the order in which they joined it,
 	// without its final step.
 	Batch string
-	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one. A producer that is too
-	// old for Type or Since does nothing, and the error is ErrUnsupported.
+	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one.
 	Type string
 	// Since selects the jobs that were stored or have ended at that time or later.
 	Since time.Time
 }
 
 func (f JobFilter) query() url.Values {
-	return queryOf("state", jobjson.CanonicalState(f.State), "key", f.Key, "id", f.IDPrefix, "type", f.Type, "since", timetext.FormatTime(f.Since))
+	return queryOf("state", f.State, "key", f.Key, "id", f.IDPrefix, "type", f.Type, "since", timetext.FormatTime(f.Since))
 }
 
 // Cancellation counts the jobs of a request to cancel.
@@ -145,17 +144,12 @@ func (f *Flow) Cancel(ctx context.Context, id, reason string) (Cancellation, err
 
 // ForceCancel is Cancel, and applies the pool's hang policy to a running handler at once. It needs the
 // admin role. If the policy is Wait or the worker has none, it changes nothing and returns ErrConflict.
-// A producer that is too old cancels without force, and the error is ErrUnsupported.
 func (f *Flow) ForceCancel(ctx context.Context, id, reason string) (Cancellation, error) {
 	job, err := decode[jobjson.Cancellation](f.onJob(ctx, id, request{
 		role: access.Admin, method: http.MethodDelete, query: queryOf("force", "true"), reason: &reason,
 	}))
 	if err != nil {
 		return Cancellation{}, err
-	}
-	if job.CancelRequested && job.HangPolicy == "" {
-		return cancellationOf(job), errorf(ErrUnsupported,
-			"job %q was cancelled without force, because the producer of flow %s is of an older release; upgrade it", job.ID, f.name)
 	}
 	return cancellationOf(job), nil
 }

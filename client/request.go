@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -231,11 +230,8 @@ func problemIn(response *http.Response) error {
 	return p.toError()
 }
 
-// unknownFilter matches how the releases up to 83b9bf36 refuse a filter by type or time.
-var unknownFilter = regexp.MustCompile(`(?i)the parameter "(type|since)" is not one of|all is "false"`)
-
-// unknownState matches the refusal of a state that only newer producers know.
-var unknownState = regexp.MustCompile(`state "(` + jobjson.StateRetrying + `|` + jobjson.StateHeld + `)" is `)
+// heldRefused is a part of the error of a producer of 0.7, which holds no final steps. It is read until 0.9.
+const heldRefused = `state "` + jobjson.StateHeld + `" is `
 
 const upgradeAdvice = "restart the run, or in a cluster upgrade the operator and set the flow's spec.runtime.updatePolicy to Rolling"
 
@@ -251,13 +247,9 @@ func (p problem) toError() *Error {
 	case e.Problem == "no-such-path", e.Problem == "method-not-allowed":
 		e.Kind = ErrUnsupported
 		e.Message = "the flow's producer is of an older release that cannot do this; " + upgradeAdvice
-	case unknownFilter.MatchString(p.Detail):
+	case strings.Contains(p.Detail, heldRefused):
 		e.Kind = ErrUnsupported
-		e.Message = "the flow's producer is of an older release that cannot select by type or time; " + upgradeAdvice
-	case unknownState.MatchString(p.Detail):
-		e.Kind = ErrUnsupported
-		e.Message = "the flow's producer is of an older release that cannot do this for the state " +
-			unknownState.FindStringSubmatch(p.Detail)[1] + "; " + upgradeAdvice
+		e.Message = "the flow's producer is of an older release that cannot do this for the state held; " + upgradeAdvice
 	case p.Status == http.StatusNotImplemented:
 		e.Kind = ErrUnsupported
 	case p.Status == http.StatusUnauthorized:

@@ -74,21 +74,10 @@ func TestACallReconnectsOnce(t *testing.T) {
 	}
 }
 
-func TestSubmitSendsNoOptionsToAProducerThatIgnoresThem(t *testing.T) {
-	flow, producer := script(`404 {"type":"x/no-such-path"}`)
-	_, err := flow.Submit(t.Context(), slices.Values([]Submission{{ID: "1", Delay: time.Hour}}), SubmitOptions{})
-	if !errors.Is(err, ErrUnsupported) || len(producer.bodies) > 0 {
-		t.Errorf("Submit() = %v, and sent %q", err, producer.bodies)
-	}
-}
-
 func TestSubmitRepeatsOnlyTheJobsOfAFullKey(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
-		const (
-			capable = `200 {"capabilities":["scheduling"]}`
-			first   = `200 {"line":1,"problem":{"type":"x/key-full","status":429,"retryAfterSeconds":1}} {"line":2,"id":"local|b","new":true}`
-		)
-		flow, producer := script(capable, first, capable, `200 {"line":1,"id":"local|a","new":true}`)
+		const first = `200 {"line":1,"problem":{"type":"x/key-full","status":429,"retryAfterSeconds":1}} {"line":2,"id":"local|b","new":true}`
+		flow, producer := script(first, `200 {"line":1,"id":"local|a","new":true}`)
 		s := submitter{flow: flow, memory: semaphore.NewWeighted(readAheadBytes), retries: retries{clock: clock.RealClock{}, patient: true}}
 		lines := []*line{newLine(0, "local", "", Submission{ID: "a", Key: "full"}), newLine(1, "local", "", Submission{ID: "b", Key: "other"})}
 		s.memory.TryAcquire(readAheadBytes)
@@ -124,7 +113,7 @@ func TestSubmitWaitsForRoomButNotForAnOutage(t *testing.T) {
 }
 
 func TestAProducerThatLacksAStateIsCalledTooOld(t *testing.T) {
-	for state, want := range map[string]error{"retrying": ErrUnsupported, "held": ErrUnsupported, "sleepy": ErrInvalid} {
+	for state, want := range map[string]error{"held": ErrUnsupported, "sleepy": ErrInvalid} {
 		flow, _ := script(fmt.Sprintf(`400 {"status":400,"detail":"state \"%s\" is none of [stored]"}`, state))
 		if _, err := flow.Jobs(t.Context(), JobFilter{State: state}, 0, 0); !errors.Is(err, want) || !strings.Contains(err.Error(), state) {
 			t.Errorf("%s: got %v, want %v", state, err, want)

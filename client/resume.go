@@ -4,13 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/url"
-	"slices"
 	"time"
 )
-
-// capabilityResume is that of a producer that resumes batches, stops their submitters, keeps the
-// names of files and compares jobs. Other producers refuse the headers for that.
-const capabilityResume = "resume"
 
 // begin decides whether the submission resumes its batch, and notes the batch's cancellations.
 func (s *submitter) begin(ctx context.Context) error {
@@ -35,10 +30,6 @@ func (s *submitter) begin(ctx context.Context) error {
 func (s *submitter) readBatch(ctx context.Context) error {
 	role, err := s.flow.client.ownerRole(ctx)
 	if err != nil {
-		return err
-	}
-	supported, err := s.capabilities(ctx, role, false)
-	if err != nil || !slices.Contains(supported, capabilityResume) {
 		return err
 	}
 	batch, err := fetch[Batch](ctx, s.flow, request{role: role, path: batchPath(s.options.Batch), query: url.Values{"own": {"true"}}})
@@ -67,7 +58,7 @@ func (s *submitter) storeUntilChange(ctx context.Context, chunk []*line) error {
 	for i, l := range chunk {
 		copies[i] = new(*l)
 	}
-	if err := comparer.store(ctx, copies); err != nil && !errors.Is(err, ErrUnsupported) {
+	if err := comparer.store(ctx, copies); err != nil {
 		return err
 	}
 	if changed == nil {

@@ -69,7 +69,6 @@ func (f *Flow) retryPage(ctx context.Context, state string, jobs []Job, reason s
 // Retry ends the back-off of the jobs with these sequences, and releases those that are held final steps.
 // It returns how many are due, also after an error. Unlike RunNow, it never starts a job that waits for
 // its own time, for its handler's delay or for unfinished members.
-// A producer that is too old does nothing, and the error is ErrUnsupported.
 func (f *Flow) Retry(ctx context.Context, sequences []int64, reason string) (retried int, err error) {
 	ctx = access.WithAdminAdvice(ctx)
 	for chunk := range slices.Chunk(sequences, jobjson.MaxRetries) {

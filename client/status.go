@@ -211,7 +211,7 @@ func (o observation) counts() *Counts {
 		return nil
 	}
 	status := o.flow.Status
-	// A producer of the first release does not tell the phases apart.
+	// An outdated producer may not tell the phases apart.
 	jobs := ptr.Deref(status.Jobs, v1alpha1.JobsStatus{Runnable: status.Backlog, Running: status.InFlight})
 	return &Counts{
 		Scheduled: ptr.Deref(jobs.Scheduled, 0), Blocked: ptr.Deref(jobs.Blocked, 0), Runnable: ptr.Deref(jobs.Runnable, 0),

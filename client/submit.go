@@ -53,7 +53,7 @@ type SubmitOptions struct {
 	// dead letter. Its receipt is then New. A job that runs, or whose success is on record, is left alone.
 	Replace bool
 	// Batch, unless empty, names the batch that the jobs join; close it with CloseBatch. In a cluster, the
-	// caller's name and a "/" precede it. A flow that keeps no batches stores the jobs without one.
+	// caller's name and a "/" precede it.
 	Batch string
 	// Resume skips each job that has succeeded in any batch with the same id and content, however long
 	// ago. Its receipt is that of a repeat. Without it, Submit skips the batch's own successes if that is
@@ -64,10 +64,9 @@ type SubmitOptions struct {
 	// A receipt has a Sequence if the flow or a batch knows the id.
 	CompareOnly bool
 	// StopAtChange ends Submit with that refusal, and stores no later job. It is for replacing jobs whose
-	// ids are positions, where such a job means that the rows have moved. Older producers ignore it.
+	// ids are positions, where such a job means that the rows have moved.
 	StopAtChange bool
 	// OnStart receives the batch as it is before the first job, which is the zero value for a new one.
-	// It is not called if the flow cannot resume batches.
 	OnStart func(batch Batch, resumes bool)
 	// OnReceipt receives the answer to each job, in the order of the jobs.
 	OnReceipt func(Receipt)
@@ -184,7 +183,7 @@ func newLine(index int, source, eventType string, job Submission) *line {
 		}
 		eventType = cmp.Or(eventType, jobjson.DefaultType)
 		l.raw, _ = json.Marshal(event{"1.0", eventType, source, job.ID, job.ContentType, job.Payload, options}) // strings cannot fail
-		l.raw, l.scheduled = append(l.raw, '\n'), options != eventOptions{}
+		l.raw = append(l.raw, '\n')
 	}
 	if job.File != "" {
 		l.file, _ = json.Marshal(batches.FileName(job.File)) // strings cannot fail

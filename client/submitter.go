@@ -33,11 +33,11 @@ const (
 // line is a job on its way to its receipt.
 type line struct {
 	raw []byte
-	// file is a JSON string, or empty. It is not in raw, because older producers refuse it.
-	file             []byte
-	keyed, scheduled bool
-	answered         bool
-	receipt          Receipt
+	// file is a JSON string, or empty. It is not in raw, because only a batch or a comparison takes it.
+	file     []byte
+	keyed    bool
+	answered bool
+	receipt  Receipt
 }
 
 func (l *line) weight() int64 { return min(int64(len(l.raw)), readAheadBytes) }
@@ -64,7 +64,7 @@ type submitter struct {
 	counts  SubmitCounts
 	// firstRefusal is the receipt of the first refused job, or nil.
 	firstRefusal *Receipt
-	// resumes and cancellations are set by begin, if the producer can resume the batch.
+	// resumes and cancellations are set by begin, if there is a batch.
 	resumes       bool
 	cancellations *int64
 	// reached is set once a producer has answered.
@@ -189,8 +189,7 @@ func (s *submitter) report(l *line) {
 
 // send sends lines once, and calls progress after each final answer. It returns nil if all have one.
 func (s *submitter) send(ctx context.Context, lines []*line, progress func()) error {
-	scheduled := slices.ContainsFunc(lines, func(l *line) bool { return l.scheduled })
-	r, err := s.newRequest(ctx, scheduled)
+	r, err := s.newRequest(ctx)
 	if err != nil {
 		return err
 	}
@@ -296,48 +295,16 @@ func (f *Flow) postLines(ctx context.Context, r request, lines []*line, answers 
 	return nil
 }
 
-// newRequest returns the request for the next lines, without its body. It refuses a producer that would
-// ignore a job's options and run it at once, or that would take a replacement for a repeat.
-func (s *submitter) newRequest(ctx context.Context, scheduled bool) (request, error) {
+// newRequest returns the request for the next lines, without its body.
+func (s *submitter) newRequest(ctx context.Context) (request, error) {
 	o := &s.options
 	role, err := s.flow.client.ownerRole(ctx)
-	r := request{role: role, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson", replace: o.Replace, compare: o.CompareOnly}
-	if err != nil || !scheduled && !o.Replace && !o.CompareOnly && o.Batch == "" {
-		return r, err
+	r := request{
+		role: role, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson", replace: o.Replace, compare: o.CompareOnly,
+		batch: o.Batch, resume: strconv.FormatBool(s.resumes), cancellations: s.cancellations,
 	}
-	supported, err := s.capabilities(ctx, role, scheduled)
-	if slices.Contains(supported, "batches") {
-		r.batch = o.Batch
-	}
-	if slices.Contains(supported, capabilityResume) {
-		r.resume, r.cancellations = strconv.FormatBool(s.resumes), s.cancellations
-		if o.Resume {
-			r.resume = "any"
-		}
+	if o.Resume {
+		r.resume = "any"
 	}
 	return r, err
-}
-
-// capabilities returns an error unless the producer can do all that is asked of it.
-func (s *submitter) capabilities(ctx context.Context, role access.Role, scheduled bool) ([]string, error) {
-	answer, err := fetch[struct {
-		Capabilities []string `json:"capabilities"`
-	}](ctx, s.flow, request{role: role, path: "capabilities"})
-	const tooOld = "flow %s cannot %s, because its producer or its queue is of an older release; upgrade it"
-	o, name, supported := &s.options, s.flow.name, answer.Capabilities
-	optional := !scheduled && !o.Replace && !o.Resume && !o.CompareOnly
-	switch {
-	case (errors.Is(err, ErrUnsupported) || errors.Is(err, ErrNotFound)) && optional: // the first release has no such route
-	case err != nil:
-		return nil, err
-	case scheduled && !slices.Contains(supported, "scheduling"):
-		return nil, errorf(ErrUnsupported, "the queue of flow %s does not support scheduling options", name)
-	case o.Replace && !slices.Contains(supported, "replace"):
-		return nil, errorf(ErrUnsupported, tooOld, name, "replace jobs")
-	case o.Resume && !slices.Contains(supported, capabilityResume):
-		return nil, errorf(ErrUnsupported, tooOld, name, "resume a batch")
-	case o.CompareOnly && !slices.Contains(supported, capabilityResume):
-		return nil, errorf(ErrUnsupported, tooOld, name, "compare jobs")
-	}
-	return supported, nil
 }

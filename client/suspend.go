@@ -13,17 +13,8 @@ import (
 const suspendTimeout = 2 * time.Minute
 
 // SuspendDispatch is like Suspend, but the flow stores new jobs while its backlog has room. It
-// returns when the producer stores jobs and starts none, or ErrUnsupported if the producer or the
-// CRD is too old.
+// returns when the producer stores jobs and starts none, or ErrUnsupported if the CRD is too old.
 func (f *Flow) SuspendDispatch(ctx context.Context) error {
-	r, err := f.report(ctx)
-	if err != nil {
-		return err
-	}
-	if r.SuspendDispatch == nil {
-		return errorf(ErrUnsupported, "flow %s cannot store jobs while suspended, because its producer is of an older release; "+
-			"upgrade it, or suspend the flow without accepting jobs", f.name)
-	}
 	if err := f.client.backend.suspendDispatch(ctx, f.name, f.awaitSuspendedDispatch); err != nil {
 		return err
 	}
@@ -35,11 +26,11 @@ func (f *Flow) report(ctx context.Context) (report, error) {
 	return fetch[report](ctx, f, request{role: access.Viewer, path: "status", timeout: statusTimeout})
 }
 
-// awaitSuspendedDispatch asks the producer, because an older operator silently ignores the field.
+// awaitSuspendedDispatch asks the producer, because the change takes a while to reach it.
 func (f *Flow) awaitSuspendedDispatch(ctx context.Context) error {
 	return f.awaitReport(ctx, func(r report) bool { return ptr.Deref(r.SuspendDispatch, false) },
 		errorf(ErrUnavailable, "spec.suspendDispatch of flow %s is set, but its producer has not confirmed that, so jobs may still start; "+
-			"check that the producer and the operator are running, and upgrade an older operator", f.name))
+			"check that the producer and the operator are running", f.name))
 }
 
 func (f *Flow) awaitReport(ctx context.Context, shows func(report) bool, timedOut error) error {

@@ -18,13 +18,9 @@ import (
 func TestSuspendDispatchNeedsTheProducersConfirmation(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		const off, on = `200 {"suspendDispatch":false}`, `200 {"suspendDispatch":true}`
-		flow, _ := script("200 {}")
-		if err := flow.SuspendDispatch(t.Context()); !errors.Is(err, ErrUnsupported) {
-			t.Errorf("an older producer: %v", err)
-		}
-		flow, _ = script(off)
+		flow, _ := script(off)
 		if err := flow.awaitSuspendedDispatch(t.Context()); !errors.Is(err, ErrUnavailable) {
-			t.Errorf("an older operator: %v", err)
+			t.Errorf("no confirmation: %v", err)
 		}
 		flow, _ = script(off, "lost", "lost", on)
 		if err := flow.awaitSuspendedDispatch(t.Context()); err != nil {
@@ -44,10 +40,10 @@ func TestSuspendDispatchNeverResumesAFlow(t *testing.T) {
 		awaited, want error
 		patches       []string
 	}{
-		"running":        {stored: `{"suspendDispatch":"Enabled"}`, patches: []string{set}},
-		"suspended":      {stored: both, patches: []string{set, open}},
-		"older operator": {stored: both, awaited: ErrUnavailable, want: ErrUnavailable, patches: []string{set}},
-		"older CRD":      {stored: `{"suspend":"Enabled"}`, want: ErrUnsupported, patches: []string{set}},
+		"running":     {stored: `{"suspendDispatch":"Enabled"}`, patches: []string{set}},
+		"suspended":   {stored: both, patches: []string{set, open}},
+		"unconfirmed": {stored: both, awaited: ErrUnavailable, want: ErrUnavailable, patches: []string{set}},
+		"older CRD":   {stored: `{"suspend":"Enabled"}`, want: ErrUnsupported, patches: []string{set}},
 	} {
 		var patches []string
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -330,7 +330,7 @@ paths:
       summary: End the back-off of jobs that have failed, or release held final steps
       description: >-
         Needs the verb `run`. It leaves out any other job that has not failed, is at a worker, or waits for a delay that its handler asked for.
-        Keys, limits and a pause still apply. Producers before 0.7.0 answer 405.
+        Keys, limits and a pause still apply.
       parameters:
         - name: sequence
           in: query
@@ -602,7 +602,7 @@ paths:
                     type: object
                     description: >-
                       Absent until the producer has loaded the queue. `retrying` counts those of the unfinished jobs that have
-                      failed. It is omitted if there are none, and by releases before 0.7.0.
+                      failed. It is omitted if there are none.
                     required: [scheduled, blocked, runnable, running, deadLetters]
                     additionalProperties: {type: integer, minimum: 0}
                   totals:
@@ -612,10 +612,10 @@ paths:
                   waitSeconds: {type: number, minimum: 0, description: 'Roughly how long the oldest due job has waited.'}
                   backlogFull: {type: boolean}
                   blockedKeys: {type: integer, minimum: 0, description: 'Keys whose jobs wait behind a dead letter.'}
-                  waitsFor: {type: string, description: 'What the jobs wait for, as text for people. Releases before 0.7.0 omit it.'}
+                  waitsFor: {type: string, description: 'What the jobs wait for, as text for people.'}
                   keepsResults: {type: boolean}
-                  suspendDispatch: {type: boolean, description: 'Whether spec.suspendDispatch is in force. Older producers omit it.'}
-                  intakeClosed: {type: boolean, description: 'Set while a suspension or a deletion makes the flow refuse new jobs. Older producers omit it.'}
+                  suspendDispatch: {type: boolean, description: 'Whether spec.suspendDispatch is in force.'}
+                  intakeClosed: {type: boolean, description: 'Set while a suspension or a deletion makes the flow refuse new jobs.'}
                   pendingCallbacks: {type: integer, minimum: 0}
                   problems:
                     type: array
@@ -1228,7 +1228,7 @@ components:
       description: >-
         Answer when the job is over. If too many callers wait, the answer comes at once. A submission then gets 504. Look-ups and results alternate
         between the answer of a wait that has timed out, and 429 with a Retry-After of 2. Waits may use 75 % of the connections, or 85 % if they last
-        at most 3 s. For a result, the parameter needs no value. Both values mean the same, but older producers refuse `succeeded`.
+        at most 3 s. For a result, the parameter needs no value. Both values mean the same.
 
         Waiting requests may also use three quarters of a producer's memory for requests. At most 1,536 HTTP connections can wait, or 768 from one
         address. Beyond that, a look-up can get 429 `too-many-waits`, or `Unavailable` with a `RetryInfo` of 2 s over gRPC.
@@ -1270,9 +1270,8 @@ components:
       in: query
       description: >-
         `retrying` selects the unfinished jobs that have failed. A restarted producer forgets the failures that used no attempt.
-        Producers before 0.7.0 refuse it in a cancellation.
         `held` selects the final steps that wait for a person. It applies to the flow's jobs, not to a batch's.
-        `succeeded` means `confirmed`; older producers refuse it.
+        `succeeded` means `confirmed`.
       schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {enum: [retrying, held, succeeded]}]}
     KeyFilter:
       name: key
@@ -1293,8 +1292,7 @@ components:
       name: all
       in: query
       description: >-
-        true takes the place of a filter. Send false with type, so that a producer that would ignore the type refuses the request.
-        A redrive or drop by type and another filter requires that.
+        true takes the place of a filter. false is accepted with type, and producers of 0.7 demand it if type is combined with another filter.
       schema: {enum: ['true', 'false']}
     JobLimit:
       name: limit

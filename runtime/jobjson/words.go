@@ -8,9 +8,6 @@ const StateRetrying = "retrying"
 // StateHeld is no state of a job either, but selects the final steps that wait for a person.
 const StateHeld = StepHeld
 
-// RetryingRefused is a part of the error of a producer that is too old for StateRetrying in an operation.
-const RetryingRefused = `state "` + StateRetrying + `" is `
-
 // words has the values of the API that text for people calls by another word.
 var words = map[string]string{"stored": "unfinished", "confirmed": "succeeded", "closed": "running", "nacked": "failed"}
 
@@ -22,8 +19,7 @@ func Word(value string) string {
 	return value
 }
 
-// CanonicalState returns the API's name of a state that a caller gave. Clients apply it too, because
-// older producers refuse the aliases.
+// CanonicalState returns the API's name of a state that a caller gave.
 func CanonicalState(state string) string {
 	switch state {
 	case "succeeded":

@@ -123,11 +123,7 @@ func (s *Server) ListBatchJobs(ctx context.Context, r *pb.BatchJobsRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	q, err := queryOf(r.GetFilter())
-	if err != nil {
-		return nil, err
-	}
-	page, err := service.BatchJobs(ctx, r.GetBatch(), q)
+	page, err := service.BatchJobs(ctx, r.GetBatch(), queryOf(r.GetFilter()))
 	return pageOf(page, r.GetFilter()), err
 }
 
@@ -137,11 +133,7 @@ func (s *Server) CancelBatch(ctx context.Context, r *pb.BatchJobsRequest) (*pb.C
 	if err != nil {
 		return nil, err
 	}
-	q, err := queryOf(r.GetFilter())
-	if err != nil {
-		return nil, err
-	}
-	done, err := service.CancelBatch(ctx, r.GetBatch(), q, r.GetReason())
+	done, err := service.CancelBatch(ctx, r.GetBatch(), queryOf(r.GetFilter()), r.GetReason())
 	return cancellationOf(done), err
 }
 

@@ -20,17 +20,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// missingServices say what a producer without a service cannot do.
-var missingServices = map[string]string{
-	pb.Jobs_ServiceDesc.ServiceName:         "manage jobs; upgrade it",
-	pb.DeadLetters_ServiceDesc.ServiceName:  "manage dead letters over gRPC; upgrade it, or use the command workpulling dead-letters",
-	pb.Replacements_ServiceDesc.ServiceName: "replace jobs; upgrade it",
-	pb.Erasures_ServiceDesc.ServiceName:     "erase jobs; upgrade it",
-	pb.UniqueJobs_ServiceDesc.ServiceName:   "merge unique jobs; upgrade it",
-	pb.Batches_ServiceDesc.ServiceName:      "keep batches; upgrade it",
-	pb.FanOuts_ServiceDesc.ServiceName:      "store a fan-out; upgrade it",
-}
-
 // errorOf is the inverse of statusError.
 func errorOf(err error) error {
 	answer := status.Convert(err)
@@ -49,9 +38,6 @@ func errorOf(err error) error {
 		kind = protocol.ErrInvalid
 	case codes.Unimplemented:
 		kind = errors.ErrUnsupported
-		if advice, ok := missingServices[strings.TrimPrefix(answer.Message(), "unknown service ")]; ok {
-			return fmt.Errorf("%w: the producer's release is too old to %s", kind, advice)
-		}
 	case codes.Unauthenticated, codes.PermissionDenied:
 		kind = ErrRefused
 	default:
@@ -79,44 +65,25 @@ func (c Client) Close() {
 	c.connections.close()
 }
 
-var errNoIDPrefix = fmt.Errorf("%w: the producer's release is too old to select jobs by id prefix; upgrade it", errors.ErrUnsupported)
-
-// List is ListJobs or ListBatchJobs, but fails if the producer does not know a part of the filter.
+// List is ListJobs or ListBatchJobs.
 func (c Client) List(ctx context.Context, batch string, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
-	return withGuard(filter, func(f *pb.JobFilter) (*pb.ListJobsResponse, error) { return c.list(ctx, batch, f) })
-}
-
-func (c Client) list(ctx context.Context, batch string, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
+	filter = withStatePrefix(filter)
 	if batch != "" {
 		return c.ListBatchJobs(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter})
 	}
-	response, err := c.ListJobs(ctx, &pb.ListJobsRequest{Filter: filter})
-	if err == nil && response.GetIdPrefix() != filter.GetIdPrefix() {
-		return nil, errNoIDPrefix
-	}
-	return response, err
+	return c.ListJobs(ctx, &pb.ListJobsRequest{Filter: filter})
 }
 
-// CancelMatching is CancelMatchingJobs or CancelBatch, but cancels nothing if the producer would ignore
-// a part of the filter.
+// CancelMatching is CancelMatchingJobs or CancelBatch.
 func (c Client) CancelMatching(ctx context.Context, batch string, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
-	return withGuard(filter, func(f *pb.JobFilter) (*pb.CancelMatchingJobsResponse, error) {
-		return c.cancelMatching(ctx, batch, f, reason)
-	})
-}
-
-func (c Client) cancelMatching(ctx context.Context, batch string, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
-	if batch != "" {
+	filter = withStatePrefix(filter)
+	switch {
+	case batch != "":
 		return c.CancelBatch(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter, Reason: reason})
+	case filter.GetIdPrefix() != "": // until 0.9, because producers of 0.7 demand prefix_filter
+		return c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{PrefixFilter: filter, Reason: reason})
 	}
-	if filter.GetIdPrefix() == "" {
-		return c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter, Reason: reason})
-	}
-	response, err := c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{PrefixFilter: filter, Reason: reason})
-	if errors.Is(err, protocol.ErrInvalid) && strings.Contains(err.Error(), "choose the jobs by state or key") {
-		return nil, errNoIDPrefix // only such a producer finds no filter
-	}
-	return response, err
+	return c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter, Reason: reason})
 }
 
 func newClient(try unaryConn, limits RetryLimits, connections *connections) Client {

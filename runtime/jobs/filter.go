@@ -1,15 +1,12 @@
 package jobs
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobjson"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -25,48 +22,25 @@ func matchesMember(q endpoint.JobQuery, job endpoint.JobSummary) bool {
 	return inState && q.Matches(job)
 }
 
-// stateGuard starts the state of a gRPC filter with a type or a time. Older producers ignore unknown
-// fields, but refuse an unknown state. Asking for capabilities first would race with a takeover.
-const stateGuard = "v2:"
+// statePrefix is sent until 0.9, because producers of 0.7 demand it before the state of a filter with a type or a time.
+const statePrefix = "v2:"
 
-var (
-	errNoTypeFilter = fmt.Errorf("%w: the producer's release is too old to select jobs by type or time; upgrade it", errors.ErrUnsupported)
-	errNoRetrying   = fmt.Errorf("%w: the producer's release is too old to do this for the state retrying; upgrade it", errors.ErrUnsupported)
-)
-
-func needsGuard(f *pb.JobFilter) bool { return f.GetType() != "" || f.GetSince() != nil }
-
-// withGuard sends a filter so that a producer either applies its type and time, or refuses it.
-func withGuard[T any](filter *pb.JobFilter, send func(*pb.JobFilter) (*T, error)) (*T, error) {
-	if needsGuard(filter) {
-		filter = proto.CloneOf(filter)
-		filter.State = stateGuard + filter.GetState()
+func withStatePrefix(filter *pb.JobFilter) *pb.JobFilter {
+	if filter.GetType() == "" && filter.GetSince() == nil {
+		return filter
 	}
-	response, err := send(filter)
-	switch {
-	case !errors.Is(err, protocol.ErrInvalid):
-		// An older producer refuses a filter that it does not know as invalid, and this is no such refusal.
-	case needsGuard(filter) && strings.Contains(err.Error(), `state "`+stateGuard):
-		return nil, errNoTypeFilter
-	case strings.Contains(err.Error(), jobjson.RetryingRefused):
-		return nil, errNoRetrying
-	}
-	return response, err
+	filter = proto.CloneOf(filter)
+	filter.State = statePrefix + filter.GetState()
+	return filter
 }
 
-// queryOf requires the guard, so that no client is written that is unsafe after a rollback.
-func queryOf(f *pb.JobFilter) (endpoint.JobQuery, error) {
-	state, guarded := strings.CutPrefix(f.GetState(), stateGuard)
-	if needsGuard(f) && !guarded {
-		return endpoint.JobQuery{}, fmt.Errorf("%w: with type or since, put %q before the state, so that older producers refuse the filter",
-			protocol.ErrInvalid, stateGuard)
-	}
+func queryOf(f *pb.JobFilter) endpoint.JobQuery {
 	q := endpoint.JobQuery{
-		State: jobjson.CanonicalState(state), Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), Type: f.GetType(),
+		State: jobjson.CanonicalState(strings.TrimPrefix(f.GetState(), statePrefix)), Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), Type: f.GetType(),
 		After: cursorOf(f.GetAfter()), Limit: int(f.GetLimit()),
 	}
 	if f.GetSince() != nil {
 		q.Since = f.GetSince().AsTime()
 	}
-	return q, nil
+	return q
 }

@@ -94,11 +94,7 @@ func (s *Server) ListJobs(ctx context.Context, r *pb.ListJobsRequest) (*pb.ListJ
 	if err != nil {
 		return nil, err
 	}
-	q, err := queryOf(r.GetFilter())
-	if err != nil {
-		return nil, err
-	}
-	page, err := service.Jobs(ctx, q)
+	page, err := service.Jobs(ctx, queryOf(r.GetFilter()))
 	return pageOf(page, r.GetFilter()), err
 }
 
@@ -159,14 +155,10 @@ func (s *Server) CancelMatchingJobs(ctx context.Context, r *pb.CancelMatchingJob
 	if err != nil {
 		return nil, err
 	}
-	if r.GetFilter().GetIdPrefix() != "" || r.GetFilter() != nil && r.GetPrefixFilter() != nil {
-		return nil, fmt.Errorf("%w: send a filter with an id_prefix as prefix_filter, and leave filter out", protocol.ErrInvalid)
+	if r.GetFilter() != nil && r.GetPrefixFilter() != nil {
+		return nil, fmt.Errorf("%w: filter and prefix_filter exclude each other", protocol.ErrInvalid)
 	}
-	q, err := queryOf(cmp.Or(r.GetPrefixFilter(), r.GetFilter()))
-	if err != nil {
-		return nil, err
-	}
-	done, err := service.CancelMany(ctx, q, r.GetReason())
+	done, err := service.CancelMany(ctx, queryOf(cmp.Or(r.GetPrefixFilter(), r.GetFilter())), r.GetReason())
 	return cancellationOf(done), err
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	. "github.com/onsi/gomega"
-	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/client"
@@ -191,10 +190,6 @@ func TestOnlyOwnJobsJoinABatchOverGRPC(t *testing.T) {
 	g.Expect(a.root.AddToBatch(ctx, "a|b", own)).To(MatchError(workpulling.ErrInvalid))
 	_, err = a.root.LookupBatch(ctx, "none")
 	g.Expect(err).To(MatchError(workpulling.ErrUnknownBatch))
-
-	_, older := serveGRPC(t, func(r grpc.ServiceRegistrar) { pb.RegisterJobsServer(r, pb.UnimplementedJobsServer{}) })
-	_, err = older.CancelJobs(ctx, workpulling.JobFilter{Batch: "mine", State: workpulling.StateStored}, "")
-	g.Expect(err).To(And(MatchError(workpulling.ErrUnsupported), MatchError(ContainSubstring("too old to keep batches"))))
 }
 
 // A stream that waits for room, and a redrive of several pages, keep the order and complete the batch once.
@@ -336,7 +331,7 @@ func TestABatchIsFoundOnceOneOfItsJobsIs(t *testing.T) {
 	}
 }
 
-func TestAQueueWithoutBatchesRefusesTheHeaderButNotTheClient(t *testing.T) {
+func TestAQueueWithoutBatchesRefusesThem(t *testing.T) {
 	h := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
 		p.Queue, o.Authorizer = queuetest.WithoutCapabilities(p.Queue), users
 	}).server.Config.Handler
@@ -346,9 +341,7 @@ func TestAQueueWithoutBatchesRefusesTheHeaderButNotTheClient(t *testing.T) {
 		{"alice", "GET jobs/a", 404, ""},
 	}...)
 	g, flow := NewWithT(t), serveSocket(t, asUser("alice", h))
-	g.Expect(flow.Submit(t.Context(), slices.Values([]client.Submission{{ID: "a"}}), client.SubmitOptions{Batch: "may"})).To(HaveField("New", 1))
-	_, err := flow.CloseBatch(t.Context(), "may")
-	g.Expect(err).To(MatchError(client.ErrUnsupported))
+	g.Expect(flow.Submit(t.Context(), slices.Values([]client.Submission{{ID: "a"}}), client.SubmitOptions{Batch: "may"})).Error().To(MatchError(client.ErrUnsupported))
 }
 
 func TestABatchRemembersASuccessAndItsContentAfterTheWindow(t *testing.T) {

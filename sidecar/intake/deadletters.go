@@ -105,10 +105,6 @@ func (i *Intake) decideMany(decision jobs.Decision) action {
 		if !explicit {
 			return malformed("which ones? Say all=true, or choose by reason, id, type, from and to")
 		}
-		typeAndMore := filter.Type != "" && filter != jobs.DeadLetterFilter{Type: filter.Type}
-		if typeAndMore && r.URL.Query().Get("all") != "false" {
-			return malformed("add all=false to combine type with other filters, so that an older producer refuses the request instead of ignoring the type")
-		}
 		after, limit, err := pageOf(r, defaultBulk, jobs.MaxScan)
 		if err != nil {
 			return err

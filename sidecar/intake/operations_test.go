@@ -311,7 +311,7 @@ func TestDeadLetterErrorsOverGRPC(t *testing.T) {
 	_, older := serveGRPC(t, func(r grpc.ServiceRegistrar) { pb.RegisterJobsServer(r, pb.UnimplementedJobsServer{}) })
 	for c, want := range map[*workpulling.Client]OmegaMatcher{
 		tokenless: And(MatchError(workpulling.ErrForbidden), MatchError(ContainSubstring("needs a token"))),
-		older:     And(MatchError(workpulling.ErrUnsupported), MatchError(MatchRegexp("too old.*upgrade"))),
+		older:     MatchError(workpulling.ErrUnsupported),
 	} {
 		_, _, err := c.ListDeadLetters(ctx, 0, 0)
 		g.Expect([]error{err, c.Redrive(ctx, "|u|drop", ""), c.Drop(ctx, "|u|drop", "")}).To(HaveEach(want))
@@ -327,9 +327,6 @@ func TestRefusalsToErase(t *testing.T) {
 	g.Expect(a.root.Erase(ctx, "|u|one", "")).To(MatchError(workpulling.ErrNotFinished))
 	g.Expect(a.root.Erase(ctx, "|u|drop", "")).To(And(BeAssignableToTypeOf(&workpulling.DeadLetterError{}), MatchError(Not(ContainSubstring("broken")))))
 	g.Expect(a.root.Erase(ctx, "unknown", "")).To(MatchError(workpulling.ErrUnknown))
-
-	_, older := serveGRPC(t, func(r grpc.ServiceRegistrar) { pb.RegisterJobsServer(r, pb.UnimplementedJobsServer{}) })
-	g.Expect(older.Erase(ctx, "|u|done", "")).To(And(MatchError(workpulling.ErrUnsupported), MatchError(ContainSubstring("too old to erase"))))
 }
 
 func TestClientKeepsBinaryOutput(t *testing.T) {

@@ -136,7 +136,7 @@ func deadLetterFilterOf(query url.Values) (filter jobs.DeadLetterFilter, explici
 		return filter, false, err
 	}
 	all := query.Get("all")
-	if all == "false" && filter.Type != "" { // older producers ignore type, but refuse this value
+	if all == "false" && filter.Type != "" { // clients send it until 0.9, for producers of 0.7
 		return filter, true, nil
 	}
 	if all != "" && all != "true" {

@@ -3,7 +3,6 @@ package intake_test
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -145,18 +144,4 @@ func TestFiltersSelectFailingJobsInEveryAPI(t *testing.T) {
 		{"admin", "POST jobs/cancel?state=retrying&after=6", 200, `{"cancelled":1,"requested":0}`},
 	}...)
 	w.awaits(map[string]string{"reminder": "scheduled 0", "member": "cancelled 2", "keyed": "cancelled 1", "b": "cancelled 1"})
-}
-
-func TestAnOlderProducerRefusesToActOnFailingJobs(t *testing.T) {
-	// The answers are those of 0.6.0.
-	flow := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == jobs+"/retry" {
-			http.Error(w, `{"type":"https://workpulling.dev/problems/method-not-allowed"}`, http.StatusMethodNotAllowed)
-			return
-		}
-		http.Error(w, `{"detail":"state \"retrying\" is not stored or one of [scheduled blocked runnable running]"}`, http.StatusBadRequest)
-	}))
-	_, retryErr := flow.Retry(t.Context(), []int64{1}, "")
-	_, cancelErr := flow.CancelJobs(t.Context(), client.JobFilter{State: "retrying"}, "")
-	NewWithT(t).Expect([]error{retryErr, cancelErr}).To(HaveEach(And(MatchError(client.ErrUnsupported), MatchError(ContainSubstring("upgrade")))))
 }

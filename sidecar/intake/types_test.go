@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -54,8 +53,9 @@ func TestJobsAreSelectedByTypeAndTime(t *testing.T) {
 		g.Expect(a.root.ListJobs(ctx, workpulling.JobFilter{Type: filter.Type, Since: filter.Since, Batch: filter.Batch})).To(HaveLen(want), "%+v", filter)
 	}
 	g.Expect(a.root.Lookup(ctx, "|u|sent")).To(And(HaveField("Type", "mail"), HaveField("Worker", Not(BeEmpty())), HaveField("EndedAt", Not(BeZero()))))
-	unguarded := &pb.CancelMatchingJobsRequest{Filter: &pb.JobFilter{State: "stored", Type: "mail"}}
-	g.Expect(a.grpc.CancelMatchingJobs(ctx, unguarded)).Error().To(MatchError(protocol.ErrInvalid))
+	// A producer demands neither "v2:" nor prefix_filter.
+	plain := &pb.CancelMatchingJobsRequest{Filter: &pb.JobFilter{State: "stored", Type: "mail", IdPrefix: "none"}}
+	g.Expect(a.grpc.CancelMatchingJobs(ctx, plain)).To(HaveField("Cancelled", BeZero()))
 	g.Expect(a.root.CancelJobs(ctx, workpulling.JobFilter{Batch: "u|may", Type: "mail"}, "")).To(HaveField("Cancelled", 1))
 	g.Expect(a.root.CancelJobs(ctx, workpulling.JobFilter{Type: "mail"}, "")).To(HaveField("Cancelled", 1))
 	g.Expect(a.flow.CancelJobs(ctx, client.JobFilter{Type: "card"}, "")).To(HaveField("Cancelled", 1))
@@ -95,7 +95,7 @@ func TestDeadLettersAreSelectedByType(t *testing.T) {
 	play(t, h, []step{
 		{"admin", "GET dead-letters/1", 200, `"type":"mail"`},
 		{"admin", "GET dead-letters?type=card", 200, "!mail"},
-		{"admin", "POST dead-letters/drop?type=mail&reason=broken", 400, "all=false"},
+		{"admin", "POST dead-letters/drop?type=mail&reason=other", 200, ""},
 		{"admin", "POST dead-letters/drop?type=&reason=broken", 400, ""},
 		{"admin", "POST dead-letters/drop?type=mail&all=true", 400, ""},
 		{"admin", "POST dead-letters/drop?all=false", 400, ""},
@@ -109,73 +109,26 @@ func TestDeadLettersAreSelectedByType(t *testing.T) {
 	g.Expect(flow.Redrive(ctx, client.DeadLetterFilter{Type: "mail"}, "")).To(Equal(2))
 }
 
-// releasedHTTP checks queries like the releases up to 83b9bf36, and lets all others succeed.
-func releasedHTTP(w http.ResponseWriter, r *http.Request) {
-	var detail string
-	for name, values := range r.URL.Query() {
-		if !strings.Contains(r.URL.Path, "dead-letters") && slices.Contains([]string{"type", "since"}, name) {
-			detail = fmt.Sprintf("the parameter %q is not one of [state key id after limit]", name)
-		} else if name == "all" && values[0] != "true" {
-			detail = fmt.Sprintf(`all is %q; it can be "true" or be left out`, values[0])
-		}
+// strictJobs checks the filter of a cancellation like a producer of 0.7.
+type strictJobs struct{ pb.UnimplementedJobsServer }
+
+func (strictJobs) CancelMatchingJobs(_ context.Context, r *pb.CancelMatchingJobsRequest) (*pb.CancelMatchingJobsResponse, error) {
+	if r.GetFilter() != nil || r.GetPrefixFilter().GetState() != "v2:stored" {
+		return nil, status.Errorf(codes.InvalidArgument, "the request is %v", r)
 	}
-	if detail != "" {
-		w.WriteHeader(http.StatusBadRequest)
-	}
-	fmt.Fprintf(w, `{"detail":%q}`, detail)
+	return &pb.CancelMatchingJobsResponse{}, nil
 }
 
-// releasedGRPC checks only the state of a filter, like the releases up to 83b9bf36.
-type releasedGRPC struct {
-	pb.UnimplementedJobsServer
-	pb.UnimplementedBatchesServer
-}
-
-func checkState(f *pb.JobFilter) error {
-	if state := f.GetState(); state != "" && state != "stored" {
-		return status.Errorf(codes.InvalidArgument, "state %q is none of [stored]", state)
-	}
-	return nil
-}
-
-func (releasedGRPC) ListJobs(_ context.Context, r *pb.ListJobsRequest) (*pb.ListJobsResponse, error) {
-	return &pb.ListJobsResponse{}, checkState(r.GetFilter())
-}
-
-func (releasedGRPC) CancelMatchingJobs(_ context.Context, r *pb.CancelMatchingJobsRequest) (*pb.CancelMatchingJobsResponse, error) {
-	return &pb.CancelMatchingJobsResponse{}, checkState(r.GetFilter())
-}
-
-func (releasedGRPC) ListBatchJobs(_ context.Context, r *pb.BatchJobsRequest) (*pb.ListJobsResponse, error) {
-	return &pb.ListJobsResponse{}, checkState(r.GetFilter())
-}
-
-func (releasedGRPC) CancelBatch(_ context.Context, r *pb.BatchJobsRequest) (*pb.CancelMatchingJobsResponse, error) {
-	return &pb.CancelMatchingJobsResponse{}, checkState(r.GetFilter())
-}
-
-func TestAnOlderProducerRefusesTypesAndTimes(t *testing.T) {
+func TestClientsSendFiltersAsProducersOf07Demand(t *testing.T) {
 	g, ctx := NewWithT(t), t.Context()
-	flow := serveSocket(t, http.HandlerFunc(releasedHTTP))
-	active, direct := serveGRPC(t, func(r grpc.ServiceRegistrar) {
-		pb.RegisterJobsServer(r, releasedGRPC{})
-		pb.RegisterBatchesServer(r, releasedGRPC{})
-	})
-	_, relayed := serveGRPC(t, standbyOf(active).Register)
-	_, firstRelease := serveGRPC(t, func(grpc.ServiceRegistrar) {})
-	refused := And(MatchError(ContainSubstring("upgrade")), Or(MatchError(client.ErrUnsupported), MatchError(workpulling.ErrUnsupported)))
-	for _, f := range []client.JobFilter{{Type: "mail"}, {Type: "mail", State: "stored"}, {Since: time.Now()}, {Type: "mail", Batch: "u|may"}} {
-		g.Expect(flow.Jobs(ctx, f, 0, 0)).Error().To(refused)
-		g.Expect(flow.CancelJobs(ctx, f, "")).Error().To(refused)
-		filter := workpulling.JobFilter{Type: f.Type, State: workpulling.State(f.State), Since: f.Since, Batch: f.Batch}
-		for _, root := range []*workpulling.Client{direct, relayed, firstRelease} {
-			g.Expect(root.ListJobs(ctx, filter)).Error().To(refused)
-			g.Expect(root.CancelJobs(ctx, filter, "")).Error().To(refused)
+	_, root := serveGRPC(t, func(r grpc.ServiceRegistrar) { pb.RegisterJobsServer(r, strictJobs{}) })
+	g.Expect(root.CancelJobs(ctx, workpulling.JobFilter{State: workpulling.StateStored, Type: "mail", IDPrefix: "a"}, "")).Error().To(Succeed())
+
+	flow := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("all") != "false" {
+			w.WriteHeader(http.StatusBadRequest)
 		}
-	}
-	for _, f := range []client.DeadLetterFilter{{Type: "mail"}, {Type: "mail", Reason: "x"}, {Type: "dev.workpulling.job", Group: "x"}} {
-		g.Expect(flow.DeadLetters(ctx, f, 0, 0)).Error().To(refused)
-		g.Expect(flow.Redrive(ctx, f, "")).Error().To(refused)
-		g.Expect(flow.Drop(ctx, f, "")).Error().To(refused)
-	}
+		fmt.Fprint(w, "{}")
+	}))
+	g.Expect(flow.Drop(ctx, client.DeadLetterFilter{Type: "mail", Reason: "x"}, "")).Error().To(Succeed())
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	. "github.com/onsi/gomega"
-	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -65,9 +64,4 @@ func TestGoClientMergesUniqueJobs(t *testing.T) {
 		isNew := throughStandby.Verdict == workpulling.Stored
 		g.Expect(isNew).To(Equal(id == "first"))
 	}
-
-	_, ofOlderProducer := serveGRPC(t, func(grpc.ServiceRegistrar) {})
-	_, err := ofOlderProducer.Submit(t.Context(), job)
-	g.Expect(err).To(MatchError(workpulling.ErrUnsupported))
-	g.Expect(err).To(MatchError(ContainSubstring("too old to merge unique jobs")))
 }

@@ -24,11 +24,6 @@ type Kubectl struct {
 	Echo io.Writer
 }
 
-// FromEnvironment takes $KUBECTL, by default kubectl, and $KUBECONFIG.
-//
-// Deprecated: $KUBECONFIG often names a cluster that matters. Call Use.
-func FromEnvironment() *Kubectl { return Use(os.Getenv("KUBECONFIG")) }
-
 // Use points this process and its children at one cluster. It takes $KUBECTL, by default kubectl.
 func Use(kubeconfig string) *Kubectl {
 	testkit.UseKubeconfig(kubeconfig)

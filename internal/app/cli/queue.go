@@ -68,17 +68,13 @@ func exportCommand() *cobra.Command {
 	file := outputFileFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		progress := newProgress(cmd, "Exporting")
-		err := progress.finish("Exported", writeOutput(cmd, *file, func(out io.Writer) error {
+		return progress.finish("Exported", writeOutput(cmd, *file, func(out io.Writer) error {
 			return target.with(cmd, args[0], func(ctx context.Context, q flowQueue) error {
 				return q.Export(ctx, func(s queue.Snapshot) error {
 					return backup.Write(out, backup.Origin{Flow: args[0], CreatedAt: time.Now()}, progress.track(s))
 				})
 			})
 		}))
-		if err == nil {
-			progress.warnOfPlaces()
-		}
-		return err
 	}
 	return cmd
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/runtime/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -21,7 +20,6 @@ type progress struct {
 	quiet       bool
 	counts      backup.Counts
 	nameDamaged int64 // how many damaged jobs are named; the counts include the rest
-	placed      int64 // unfinished jobs that keep the place of a job that they replaced
 }
 
 func newProgress(cmd *cobra.Command, action string) *progress {
@@ -36,9 +34,6 @@ func (p *progress) track(s queue.Snapshot) queue.Snapshot {
 	s = p.counts.Track(s)
 	s.Records = backup.Observe(s.Records, func(r *queue.Record) {
 		first, records = cmp.Or(first, r.StoreSeq), records+1
-		if r.Schedule.Place != 0 && !r.Settled() {
-			p.placed++
-		}
 		if r.Damaged() && p.counts.Damaged <= p.nameDamaged {
 			p.println(fmt.Sprintf("Job %d (id %q) is damaged: it is a dead letter without a payload.", r.StoreSeq, r.MessageID))
 		}
@@ -60,15 +55,6 @@ func (p *progress) track(s queue.Snapshot) queue.Snapshot {
 func (p *progress) println(text string) {
 	p.clear()
 	fmt.Fprintln(p.out, terminal.Line(text))
-}
-
-// warnOfPlaces says that an export holds an order which older releases ignore.
-func (p *progress) warnOfPlaces() {
-	if p.placed > 0 {
-		p.println(fmt.Sprintf("Warning: %s the place of a replaced job in a strict key. A release that cannot replace jobs would run "+
-			"the key's later jobs first. Before such a rollback, let the key's jobs finish, and export again.",
-			flowstate.Count(p.placed, "unfinished job keeps", "unfinished jobs keep")))
-	}
 }
 
 // finish prints the result with the counts if err is nil. It returns err.

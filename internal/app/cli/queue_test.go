@@ -169,22 +169,6 @@ func TestProgressIsReportedAtIntervals(t *testing.T) {
 	}
 }
 
-func TestExportWarnsOfThePlacesOfUnfinishedJobs(t *testing.T) {
-	for status, warns := range map[string]bool{queue.StatusStored: true, queue.StatusDeadLettered: true, queue.StatusConfirmed: false} {
-		for _, place := range []int64{0, 1} {
-			var out strings.Builder
-			p := &progress{progressLine: progressLine{out: &out, now: time.Now}, quiet: true}
-			r := queue.Record{Status: status, Payload: []byte("x")}
-			r.Schedule.Key, r.Schedule.Place = "k", place
-			must(backup.Verify(p.track(queue.Snapshot{Cursor: 2, Records: func(yield func(queue.Record, error) bool) { yield(r, nil) }})))
-			p.warnOfPlaces()
-			if got := strings.Contains(out.String(), "1 unfinished job keeps the place"); got != (warns && place != 0) {
-				t.Errorf("a job that is %s with the place %d: output %q", status, place, out.String())
-			}
-		}
-	}
-}
-
 // generatedSnapshot has pending jobs whose ids are in random order.
 func generatedSnapshot(jobs int64, payloadBytes int) queue.Snapshot {
 	return queue.Snapshot{Cursor: jobs, Records: func(yield func(queue.Record, error) bool) {

@@ -257,16 +257,14 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 	return report.finish(err)
 }
 
-// closeBatch closes the batch after its last row, unless the flow keeps none.
+// closeBatch closes the batch after its last row.
 func closeBatch(ctx context.Context, flow *client.Flow, name string, report *submitReport) error {
-	switch batch, err := flow.CloseBatch(ctx, name); {
-	case err == nil, errors.Is(err, client.ErrNotFound):
-		report.warnOfOverwrites(batch)
-		return report.closed(name, batch)
-	case !errors.Is(err, client.ErrUnsupported):
+	batch, err := flow.CloseBatch(ctx, name)
+	if err != nil && !errors.Is(err, client.ErrNotFound) {
 		return fmt.Errorf("closing the batch: %w", err)
 	}
-	return nil
+	report.warnOfOverwrites(batch)
+	return report.closed(name, batch)
 }
 
 // checkOverwrites leaves errors to the requests that submit.
@@ -311,7 +309,7 @@ func (f *submitFlags) checkBatchNamesItsJobs(ctx context.Context, flow *client.F
 	}
 	page, err := flow.BatchResults(ctx, f.batchID, 0, 1)
 	switch {
-	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrUnsupported), errors.Is(err, client.ErrForbidden):
+	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrForbidden):
 		return nil // the batch is new, or the caller may only submit
 	case err != nil:
 		return fmt.Errorf("checking whether batch %s has run before: %w", f.batchID, err)

@@ -103,7 +103,7 @@ func (r *submitReport) notReplaced(receipt client.Receipt) string {
 		r.advise("A worker can hold a job before it starts. Cancel such a job, and repeat the command.")
 		return "the row has changed, but a worker holds its job, so it is not replaced"
 	}
-	return receipt.Error.Message // an older producer does not say which
+	return receipt.Error.Message
 }
 
 // stoppedEarly notes how to go on after an error, and returns it in the command's words.

@@ -102,11 +102,7 @@ func (r *inputReader) checkedJobs(ctx context.Context, flow *client.Flow) iter.S
 			if in.stream || r.isWholeAndTooLarge(in) {
 				continue
 			}
-			err := r.checkPositions(ctx, flow, in, numberedBatch(r.batchID, i+1))
-			if errors.Is(err, client.ErrUnsupported) {
-				break // an older producer refuses only the changed rows themselves
-			}
-			if err != nil {
+			if err := r.checkPositions(ctx, flow, in, numberedBatch(r.batchID, i+1)); err != nil {
 				r.report.stop(err)
 				return
 			}

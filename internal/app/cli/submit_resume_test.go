@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -201,29 +200,4 @@ func TestResultsAreNamedAfterTheirFiles(t *testing.T) {
 		s.Expect(contents(dir)).To(gomega.Equal(map[string]string{"rows-1": "mine", "rows-2": "y"}))
 	}
 	s.prints("batches results jobs rows -o csv", 0, `id,state,result,error\n`)
-}
-
-func TestSubmitSendsAnOlderProducerNothingNew(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	s := startSteered(t)
-	s.interceptWith(func(w http.ResponseWriter, r *http.Request) bool {
-		if strings.HasSuffix(r.URL.Path, "/capabilities") {
-			fmt.Fprint(w, `{"capabilities":["batches","replace"]}`)
-			return true
-		}
-		for _, name := range []string{"Resume", "Cancellations", "Compare"} {
-			if r.Header.Get("Workpulling-"+name) != "" {
-				t.Errorf("the command sent the header Workpulling-%s", name)
-			}
-		}
-		return false
-	})
-	submit := "submit jobs --wait --batch-id may "
-	s.prints(submit+s.file("a", "bad"), exitDeadLetters)
-	s.prints(submit+"--replace "+s.file("a", "worse"), exitDeadLetters, `1 new`)
-	s.stdin = strings.NewReader("good")
-	s.prints(submit+"--replace", 0, `1 new`)
-	s.Expect(s.flow.Batch(t.Context(), "may")).To(gomega.HaveField("HasFiles", false))
-	s.prints(submit+"--resume "+s.file("a", "good"), exitFailed, `cannot resume a batch, because its producer`)
 }

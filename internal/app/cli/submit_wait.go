@@ -195,7 +195,7 @@ func (c *collector) list(ctx context.Context, jobs []awaitedJob) (stored []clien
 		return nil, limit, nil
 	}
 	page, err := c.flow.Jobs(ctx, client.JobFilter{State: queue.StatusStored}, jobs[0].sequence-1, limit)
-	if errors.Is(err, client.ErrForbidden) || errors.Is(err, client.ErrUnsupported) {
+	if errors.Is(err, client.ErrForbidden) {
 		c.unlisted = true
 		return nil, limit, nil
 	}
@@ -256,8 +256,7 @@ func (c *collector) end(job *awaitedJob, o outcome) {
 }
 
 // read returns a job's outcome, whose state is stored if there is none yet. It asks for the result
-// first: that is one request for a success, and older producers cannot look up a job whose id has
-// left the deduplication window.
+// first, because that is one request for a success.
 func (c *collector) read(ctx context.Context, job awaitedJob) outcome {
 	o := outcome{row: job.row}
 	o.result, o.err = c.flow.Result(ctx, job.id)

@@ -63,7 +63,7 @@ func TestWaitOutlastsAnOutageAndNeedsNeitherListsNorIDs(t *testing.T) {
 			return 0
 		case strings.HasSuffix(r.URL.Path, "/jobs/jobs"):
 			return http.StatusForbidden
-		case !strings.HasSuffix(r.URL.Path, "/result"): // as an older producer answers after the deduplication window
+		case !strings.HasSuffix(r.URL.Path, "/result"): // a success needs no look-up
 			return http.StatusNotFound
 		case down.Swap(false):
 			return http.StatusServiceUnavailable

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -27,9 +26,6 @@ func (s *Server) batchesView(r *http.Request) (string, any) {
 	})
 	return "batches", page
 }
-
-// Unsupported reports whether the producer or its queue keeps no batches.
-func (p batchesPage) Unsupported() bool { return errors.Is(p.Batches.Err, client.ErrUnsupported) }
 
 // batchRow is a batch as the list and its own page show it.
 type batchRow struct {

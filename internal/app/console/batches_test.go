@@ -27,14 +27,6 @@ func TestBatchActionsFollowTheRoleAndTheOwner(t *testing.T) {
 	}
 }
 
-func TestFlowWithoutBatchesIsNoError(t *testing.T) {
-	page, _ := pagesWith("plain")["batches"].(batchesPage)
-	page.Batches.Err = &client.Error{Kind: client.ErrUnsupported, Message: "no such path"}
-	if _, text := structureOf(t, "batches", page); !strings.Contains(text, "This flow keeps no batches") || strings.Contains(text, "no such path") {
-		t.Errorf("the page shows %q", text)
-	}
-}
-
 func TestOnlyABatchThatHasSucceededLooksSo(t *testing.T) {
 	for name, c := range map[string]struct {
 		state  string

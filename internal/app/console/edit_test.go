@@ -80,13 +80,3 @@ func TestEditedJSONMustParse(t *testing.T) {
 		}
 	}
 }
-
-func TestFormWarnsIfTheProducerCannotReplaceByID(t *testing.T) {
-	for _, supported := range []bool{false, true} {
-		var form editForm
-		form.Value.ReplaceByID = supported
-		if warns := strings.Contains(htmlOf(t, "edit-form", form), "stays until"); warns == supported {
-			t.Errorf("supported %t, warns %t", supported, warns)
-		}
-	}
-}
