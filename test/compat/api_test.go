@@ -134,8 +134,11 @@ func followMovedTypes(released, current *apidiff.Module) {
 // followMovedPackages gives the types of a moved internal package their released path. A program can
 // use such a type through an exported field, but cannot name it, so its path is not part of the API.
 func followMovedPackages(released, current *apidiff.Module) {
-	before, after := internalImports(released), internalImports(current)
+	before, after := importsOf(released), importsOf(current)
 	for _, old := range before {
+		if !strings.Contains(old.Path(), "/internal/") {
+			continue
+		}
 		for _, p := range after {
 			if p.Name() != old.Name() || before[p.Path()] != nil || after[old.Path()] != nil {
 				continue
@@ -149,12 +152,12 @@ func followMovedPackages(released, current *apidiff.Module) {
 	}
 }
 
-// internalImports returns the module's internal packages that its importable ones refer to, by path.
-func internalImports(module *apidiff.Module) map[string]*types.Package {
+// importsOf returns the module's packages that its importable ones refer to, by path.
+func importsOf(module *apidiff.Module) map[string]*types.Package {
 	found := map[string]*types.Package{}
 	for _, p := range module.Packages {
 		for _, imported := range p.Imports() {
-			if strings.HasPrefix(imported.Path(), module.Path+"/internal/") {
+			if strings.HasPrefix(imported.Path(), module.Path+"/") {
 				found[imported.Path()] = imported
 			}
 		}
