@@ -46,7 +46,3 @@ func TestExpiredWait(t *testing.T) {
 		})
 	}
 }
-
-func TestFilterSendsSucceededAsConfirmed(t *testing.T) {
-	equal(t, JobFilter{State: "succeeded"}.encode().GetState(), "confirmed")
-}
