@@ -1377,7 +1377,7 @@ components:
       description: The data has expired, was not kept or is damaged; the type says which.
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
     Unsupported:
-      description: The flow's queue lacks a capability.
+      description: The flow's queue keeps only plain jobs.
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
     Internal:
       description: A bug. The outcome is not known.

@@ -93,7 +93,7 @@ var (
 // About operations on stored jobs.
 var (
 	kindUnsupported = kind(http.StatusNotImplemented, "unsupported", "The flow does not support this",
-		"Its queue lacks a capability, which the detail names. Nothing was stored or changed.")
+		"Its queue keeps only plain jobs, and the detail names the feature. Nothing was stored or changed.")
 	kindCancelled = kind(http.StatusConflict, string(jobs.Cancelled), "The job was cancelled",
 		"It will not run again. To run the work after all, submit it with Workpulling-Replace: true, or under a new id.")
 

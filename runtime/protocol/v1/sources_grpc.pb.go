@@ -27,7 +27,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Sources is served beside WorkPulling, for the pods of a flow's JobSources. They submit their jobs
-// with Produce. A producer of the first release answers UNIMPLEMENTED.
+// with Produce.
 type SourcesClient interface {
 	// Report answers each SourceReport with one SourceGrant. A standby refuses the stream like that
 	// of a worker.
@@ -60,7 +60,7 @@ type Sources_ReportClient = grpc.BidiStreamingClient[SourceReport, SourceGrant]
 // for forward compatibility.
 //
 // Sources is served beside WorkPulling, for the pods of a flow's JobSources. They submit their jobs
-// with Produce. A producer of the first release answers UNIMPLEMENTED.
+// with Produce.
 type SourcesServer interface {
 	// Report answers each SourceReport with one SourceGrant. A standby refuses the stream like that
 	// of a worker.
