@@ -45,7 +45,7 @@ func TestSuggestedCommandsReachTheRun(t *testing.T) {
 	for _, output := range []string{s.said(), string(ui.Contents())} {
 		for _, path := range []string{"/", "/flows/jobs"} {
 			s.Eventually(s.consoleView, "1m").WithArguments(output, path).
-				Should(gomega.ContainSubstring(`resume it with <a href="/flows/jobs">`))
+				Should(gomega.MatchRegexp(`<code>workpulling resume jobs --data .*</code>\. <a href="/flows/jobs">`))
 		}
 	}
 }
