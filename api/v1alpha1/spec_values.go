@@ -21,8 +21,8 @@ func (q *QueueSpec) HasVolume() bool { return q.Type == QueueLocal || q.Type == 
 // IsShared says whether several producers can open the queue.
 func (q *QueueSpec) IsShared() bool { return q.Type == QueuePostgreSQL }
 
-// IsSuspended says whether spec.suspend is Enabled. It leaves out spec.suspendDispatch, which
-// older producers ignore.
+// IsSuspended says whether spec.suspend is Enabled. It leaves out spec.suspendDispatch, under
+// which the flow still stores jobs.
 func (f *WorkPullingFlow) IsSuspended() bool { return f.Spec.Suspend == SwitchEnabled }
 
 // ProducerReplicas is the number of producer pods to keep: producer.replicas, or

@@ -23,7 +23,7 @@ func occupiesRoom(w Worker) bool { return w.node.name != "" && placed(w) }
 
 // observePreemption limits a pool that has preempted its producer to the pods that fitted beside it.
 // Each further pod would preempt the producer again. The status has the limit for the next leader, and
-// remembered has it too, because CRDs of an earlier release drop the field.
+// remembered has it too, because the status is read from a cache.
 func (o *observation) observePreemption(remembered *v1alpha1.ProducerPreemption) error {
 	s := &o.snapshot
 	last := cmp.Or(*remembered, o.pool.Status.Preemption)

@@ -20,7 +20,7 @@ import (
 // replacementState is what this process remembers of a pool's broken workers.
 type replacementState struct {
 	// backoff is also in the status, for the next leader. The status alone would not do: it is read
-	// from a cache, and CRDs of an earlier release drop the field.
+	// from a cache.
 	backoff replacement.Backoff
 	// announced are the UIDs of the broken workers that an Event has named.
 	announced map[string]bool

@@ -354,8 +354,7 @@ type Delivery struct {
 	// StartWithin is how long after its arrival the job may still start; 0 means no limit. After that
 	// the worker hands it back.
 	StartWithin time.Duration
-	// Expires is the end of StartWithin on the producer's clock. It only informs the handler, and is
-	// zero from producers up to the release f4f183ce.
+	// Expires is the end of StartWithin on the producer's clock. It only informs the handler.
 	Expires time.Time
 	// MaxResultBytes is the largest result that the flow keeps, or 0 if it keeps none.
 	MaxResultBytes int

@@ -96,6 +96,5 @@ func (v *consumerView) checkOwnerOfStart(l *link, d protocol.Delivery) {
 	}
 }
 
-// producerCutOff selects cutOff in a profile's Chaos, and is counted as a QueueOutage. It has no counter
-// of its own, because the length of Counts.Faults is part of the released API.
+// producerCutOff selects cutOff in a profile's Chaos, and is counted as a QueueOutage.
 const producerCutOff = faults

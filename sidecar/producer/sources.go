@@ -248,7 +248,7 @@ func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *proto
 		ahead := sources.readAheadOf(report.GetName(), &stats, s.member.queue.currentTally())
 		jobs := ahead.jobs()
 		grant := sources.grant(sources.note(pod, report, jobs), ahead, jobs, time.Now()) //nolint:forbidigo // pacing of sources
-		// A released source ignores RoomWithCredit and asks again at once, so that answer is paced.
+		// An answer with only RoomWithCredit is paced, so that a source which cannot use it does not ask in a loop.
 		if !wait || grant.GetRoom() > 0 || grant.GetRoomWithCredit() > 0 && waited > 0 || waited >= grantWait {
 			now := &protocolv1.SourceStatus{Reason: report.GetReason(), Depth: report.Depth, Jobs: grant.GetJobs()}
 			grant.Jobs = proto.CloneOf(jobs) // other goroutines read the registry's copy
