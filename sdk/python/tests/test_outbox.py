@@ -36,9 +36,7 @@ def test_ids_agree_with_the_source(vector):
     assert (id, row.job_id()) == (vector["uuid"], vector["jobId"])
 
 
-@pytest.mark.parametrize(
-    "options", [{"unique": True}, {"replace": True}, {"batch": "b"}, {"coalesce": 5}, {"timeout": 2}]
-)
+@pytest.mark.parametrize("options", [{"unique": True}, {"replace": True}, {"batch": "b"}, {"timeout": 2}])
 def test_options_that_need_the_flow_are_refused(options):
     with pytest.raises(TypeError, match=f"transaction cannot be combined with {min(options)}"):
         confirm.options(transaction=connection, **options).submit(1)

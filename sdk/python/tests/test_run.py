@@ -181,17 +181,6 @@ def test_only_an_id_that_looks_full_needs_a_job_to_replace(also_captured):
     assert (own.submit("b"), first.result(TIMEOUT)) == (first, "B")
 
 
-def test_calls_share_a_job_only_until_it_starts(also_captured, monkeypatch):
-    task = read.options(coalesce=5)
-    monkeypatch.setattr(time, "time", lambda: 4.99)
-    first = task.submit("a")
-    assert first.result(TIMEOUT) == "A"
-    monkeypatch.setattr(time, "time", lambda: 0)  # the same period on a clock that lags
-    second = task.submit("a")
-    assert first != second == task.submit("a")
-    assert second.cancel()
-
-
 def test_unique_calls_share_a_job_until_it_starts(also_captured):
     later = read.options(unique=True, delay=3600)
     first, other = later.submit("a"), later.submit("b")

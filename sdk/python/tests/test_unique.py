@@ -34,7 +34,6 @@ def test_an_older_producer_is_named():
         ("batch", "b"),
         ("expires", 0),
         ("not_before", datetime.datetime.now(datetime.UTC)),
-        ("coalesce", 5),
     ],
 )
 def test_options_that_would_break_the_promise_are_refused(name, value):

@@ -35,7 +35,7 @@ import { addTrace } from "./libraries.js";
 import { checkOptions } from "./options.js";
 
 const MEMBER_OPTIONS = ["key", "priority", "delay", "notBefore", "expires", "signal"] as const;
-const NOT_FOR_MEMBERS = ["id", "batch", "replace", "unique", "coalesce"];
+const NOT_FOR_MEMBERS = ["id", "batch", "replace", "unique"];
 const NOT_FOR_FINAL_STEP = [...NOT_FOR_MEMBERS, "timeout", "delay", "notBefore", "expires"];
 
 // A job that waited longer for room could hold the slot that its own members need to make that room.

@@ -2,7 +2,6 @@
 
 import { BatchHandle } from "./batch.js";
 import { batchItems } from "./batch-results.js";
-import { coalesce } from "./coalesce.js";
 import { type Content, encode } from "./codec.js";
 import type { Location, Response } from "./connection.js";
 import { currentJob } from "./context.js";
@@ -62,8 +61,8 @@ export const CLIENT_OPTIONS = [
   "allowWaitInJob",
 ] as const;
 
-export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "unique", "coalesce", ...JOB_OPTIONS] as const;
-const NOT_WITH_UNIQUE = ["id", "replace", "batch", "expires", "notBefore", "coalesce"] as const;
+export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "unique", ...JOB_OPTIONS] as const;
+const NOT_WITH_UNIQUE = ["id", "replace", "batch", "expires", "notBefore"] as const;
 
 const OUTBOX_WARNING_SECONDS = 10;
 
@@ -203,12 +202,7 @@ export async function submit<Result>(
   const conflict = given.unique && NOT_WITH_UNIQUE.find((name) => isGiven(given[name]));
   if (conflict) throw new TypeError(`unique cannot be combined with ${conflict}; leave out one of them`);
   if (batch === "") throw new InvalidRequest("the name of a batch must not be empty"); // the job would join none
-  const deadline = deadlineOf(timeout);
-  const storeAs = (id?: string, delay?: number): Promise<Receipt> =>
-    store(flow, content, given, { id, type, delay, deadline });
-  const { id } = await (isGiven(given.coalesce)
-    ? coalesce(flow, content, { ...given, type }, storeAs, deadline)
-    : storeAs(given.id));
+  const { id } = await store(flow, content, given, { id: given.id, type, deadline: deadlineOf(timeout) });
   const { standIn } = flow;
   if (standIn) await standIn.afterSubmit(flow.name, [id]);
   return new JobHandle(id, flow);
@@ -243,11 +237,11 @@ async function store(
   flow: Flow,
   { body, contentType }: Content,
   options: SubmitOptions,
-  { id = newId(), type, delay, deadline }: Pick<SubmitOptions, "id" | "type" | "delay"> & { deadline?: number },
+  { id = newId(), type, deadline }: Pick<SubmitOptions, "id" | "type"> & { deadline?: number },
 ): Promise<Receipt> {
   const { batch, replace, unique, signal } = options;
   checkText("id", id);
-  const headers = addTrace(optionHeaders(delay === undefined ? options : { ...options, delay }));
+  const headers = addTrace(optionHeaders(options));
   headers["idempotency-key"] = Buffer.from(id).toString("latin1"); // Node.js writes one byte for each character
   headers["content-type"] = options.contentType ?? contentType;
   if (batch !== undefined) headers["workpulling-batch"] = encodeURIComponent(batch);

@@ -72,15 +72,9 @@ export interface SubmitOptions extends JobOptions {
   /**
    * Equal calls share a job until a worker has it, so a run starts after every call. Add a delay to merge bursts.
    *
-   * It cannot be combined with id, replace, batch, expires, notBefore or coalesce.
+   * It cannot be combined with id, replace, batch, expires or notBefore.
    */
   unique?: boolean;
-  /**
-   * Prefer unique. Equal calls within one period of so many seconds share a job, which starts when the period ends.
-   *
-   * It cannot be combined with id, delay, notBefore or replace.
-   */
-  coalesce?: number;
 }
 
 /** The intake's answer to a submission. */

@@ -22,12 +22,12 @@ export interface Limits {
 
 const MIN_SECONDS = 0.001;
 const MAX_SECONDS = 86400;
-export const SECONDS_RANGE = `seconds from ${MIN_SECONDS} to ${MAX_SECONDS}`;
+const SECONDS_RANGE = `seconds from ${MIN_SECONDS} to ${MAX_SECONDS}`;
 const OLD_SIDECAR =
   "the sidecar is too old for the timeout and backoff of tasks, so those of the pool and the flow apply; " +
   "upgrade Workpulling, and restart the pool's workers";
 
-export const isSeconds = (value: unknown): boolean =>
+const isSeconds = (value: unknown): boolean =>
   typeof value === "number" && value >= MIN_SECONDS && value <= MAX_SECONDS;
 const isBackoff = (value: unknown): boolean =>
   Array.isArray(value) && value.length === 2 && value.every(isSeconds) && value[0] <= value[1];

@@ -44,8 +44,6 @@ export function checkMapOptions<Options extends MapOptions>(
   options: Options,
   known: readonly (keyof Options & string)[],
 ): void {
-  if ("coalesce" in options && isGiven(options.coalesce))
-    throw new TypeError("map cannot coalesce jobs; call submit for each payload");
   if ("unique" in options && isGiven(options.unique))
     throw new TypeError("the option unique is for submit, not for map");
   checkOptions("map", options, known);

@@ -16,7 +16,7 @@ export interface TransactionOptions extends SubmitOptions {
   /**
    * Inserts the job into the app's outbox table instead of sending it, so it runs only if the transaction commits.
    *
-   * It cannot be combined with unique, replace, batch, coalesce or timeout. The database's timeouts apply.
+   * It cannot be combined with unique, replace, batch or timeout. The database's timeouts apply.
    */
   transaction?: Transaction;
 }
@@ -30,7 +30,7 @@ export interface Row {
   payload: string;
 }
 
-const NOT_WITH_TRANSACTION = ["unique", "replace", "batch", "coalesce", "timeout"] as const;
+const NOT_WITH_TRANSACTION = ["unique", "replace", "batch", "timeout"] as const;
 const MAX_KEY_BYTES = 256;
 const MAX_AHEAD_SECONDS = 3650 * 86400;
 const UNDEFINED_TABLE = "42P01";

@@ -44,7 +44,6 @@ test("options that the flow would not take are refused before the statement", as
     [{ unique: true }, /combined with unique/],
     [{ replace: true }, /combined with replace/],
     [{ batch: "may" }, /combined with batch/],
-    [{ coalesce: 1 }, /combined with coalesce/],
     [{ timeout: 1 }, /combined with timeout/],
     [{ id: "" }, /the id/],
     [{ key: " " }, /the key/],

@@ -28,7 +28,6 @@ test("unique is refused beside options that contradict it, and by an older produ
     batch: "b",
     expires: 9,
     notBefore: new Date(),
-    coalesce: 5,
   };
   for (const [name, value] of Object.entries<unknown>({ ...conflicts })) {
     await assert.rejects(client.submit(1, { unique: true, [name]: value }), new RegExp(`combined with ${name};`));

@@ -8,7 +8,6 @@ from ._batch_results import BatchReader
 from ._codec import Result
 from ._connection import AsyncConnection, Connection, Location, checked_name
 from ._fan_out import BatchCounts, count_members
-from ._limits import Duration
 from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
 from ._map import END, BatchRun
 from ._operations import DEFAULT_OUTBOX, Flow, JobOptions, JobStatus, close_request, decode_outcome, outcome_of
@@ -73,7 +72,6 @@ class Client:
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
-        coalesce: Duration | None = None,
         unique: bool | None = None,
         transaction: object = NO_TRANSACTION,
         **options: Unpack[JobOptions],
@@ -87,20 +85,15 @@ class Client:
         After timeout seconds, the call raises Unavailable.
 
         With unique, equal calls share a job until a worker has it, so each call is followed by a run. It cannot be
-        combined with id, replace, batch, expires, not_before or coalesce, and map does not take it.
-
-        Prefer unique to coalesce, with which equal calls within one period of that many seconds share a job that
-        starts at its end. coalesce cannot be combined with id, delay, not_before or replace, and map does not take it.
+        combined with id, replace, batch, expires or not_before, and map does not take it.
 
         transaction is a PostgreSQL connection of psycopg or Django, or a Connection or Session of SQLAlchemy. The call
         then only inserts a row into the flow's outbox, and the job runs if that is committed. An id merges only
-        identical calls. transaction cannot be combined with unique, replace, batch, coalesce or timeout.
+        identical calls. transaction cannot be combined with unique, replace, batch or timeout.
 
         It raises TypeError for a payload that would arrive changed, such as a model with a SecretStr.
         """
-        given = given_options(
-            id=id, batch=batch, timeout=timeout, coalesce=coalesce, unique=unique, transaction=transaction
-        )
+        given = given_options(id=id, batch=batch, timeout=timeout, unique=unique, transaction=transaction)
         return self.job(self._submit(encode_payload(payload), type, {**given, **options}))
 
     def _submit(self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any]) -> str:
@@ -254,14 +247,11 @@ class AsyncClient:
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
-        coalesce: Duration | None = None,
         unique: bool | None = None,
         transaction: object = NO_TRANSACTION,
         **options: Unpack[JobOptions],
     ) -> "AsyncJobHandle":
-        given = given_options(
-            id=id, batch=batch, timeout=timeout, coalesce=coalesce, unique=unique, transaction=transaction
-        )
+        given = given_options(id=id, batch=batch, timeout=timeout, unique=unique, transaction=transaction)
         return self.job(await self._submit(encode_payload(payload), type, {**given, **options}))
 
     async def _submit(self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any]) -> str:

@@ -35,18 +35,18 @@ def limits_of(
             raise ValueError("attempts must be a whole number of at least 1")
         members["maxAttempts"] = attempts
     if timeout is not None:
-        members["timeoutSeconds"] = checked_seconds("timeout", timeout)
+        members["timeoutSeconds"] = _checked_seconds("timeout", timeout)
     if backoff is not None:
         if not isinstance(backoff, tuple | list) or len(backoff) != 2:
             raise ValueError("backoff must be the first and the longest pause in seconds, such as (10, 600)")
-        first, longest = (checked_seconds("each pause of backoff", pause) for pause in backoff)
+        first, longest = (_checked_seconds("each pause of backoff", pause) for pause in backoff)
         if first > longest:
             raise ValueError("backoff must start with the shorter pause, such as (10, 600)")
         members |= {"initialBackoffSeconds": first, "maxBackoffSeconds": longest}
     return Limits(attempts, timeout is not None or backoff is not None, to_json(members)) if members else None
 
 
-def checked_seconds(name: str, value: Duration) -> float:
+def _checked_seconds(name: str, value: Duration) -> float:
     seconds = value.total_seconds() if isinstance(value, datetime.timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not _MIN_SECONDS <= seconds <= _MAX_SECONDS:
         raise ValueError(f"{name} must be a number of seconds from {_MIN_SECONDS} to {_MAX_SECONDS}")

@@ -18,7 +18,7 @@ from ._submission import _new_id
 from ._tracing import trace_headers
 from ._transaction import Columns, ainsert, insert, sqlstate_of
 
-_REFUSED_OPTIONS = ("unique", "replace", "batch", "coalesce", "timeout")
+_REFUSED_OPTIONS = ("unique", "replace", "batch", "timeout")
 _TRACE_ATTRIBUTES = ("traceparent", "tracestate")
 _MAX_KEY_BYTES = 256
 _MAX_AHEAD = datetime.timedelta(days=3650)

@@ -1,9 +1,6 @@
-"""Submits one job, or lets equal calls share one."""
+"""Submits one job."""
 
 import contextlib
-import datetime
-import hashlib
-import json
 import re
 import time
 import uuid
@@ -13,9 +10,8 @@ from urllib.parse import quote, unquote
 
 from . import _codec
 from ._connection import Request, Steps
-from ._errors import AccessDenied, IdReused, InvalidRequest, NotFound, WorkpullingError
+from ._errors import AccessDenied, IdReused, InvalidRequest, NotFound
 from ._job import DEFAULT_TYPE, calling_job
-from ._limits import Duration, checked_seconds
 from ._operations import Flow, JobOptions, checked_text, job_path, option_headers
 from ._tracing import trace_headers
 from ._warning import UNSUCCESSFUL_STATES, describe_ended_job
@@ -28,11 +24,6 @@ _FEATURE_OF_OPTION = {
     "batch": "batches",
     "unique": "unique jobs",
 }
-# A submitter whose clock lags finds the period's first job started. Further ids let its calls still share a job.
-_IDS_PER_PERIOD = 3
-_SIGNS_OF_AN_ATTEMPT = ("attempts", "history", "lastFailure", "worker", "progress")
-# A job whose first start is near has a nextTry too, at about its notBefore. A handler's delay is at least a second.
-_SAME_START = datetime.timedelta(seconds=0.5)
 
 
 class _Receipt(NamedTuple):
@@ -53,7 +44,6 @@ def submit(
     id: str | None = None,
     batch: str | None = None,
     timeout: float | None = None,
-    coalesce: Duration | None = None,
     unique: bool | None = None,
     **options: Unpack[JobOptions],
 ) -> Steps[str]:
@@ -67,14 +57,12 @@ def submit(
         headers["Workpulling-Batch"] = quote(batch, safe="")
     if type is not None:
         headers["Workpulling-Type"] = quote(checked_text("type", type), safe="")
-    given = {"id": id, "batch": batch, "timeout": timeout, "coalesce": coalesce, "unique": unique or None, **options}
+    given = {"id": id, "batch": batch, "timeout": timeout, "unique": unique or None, **options}
     if unique:
         _check_unique_options(given)
         headers["Workpulling-Unique"] = "true"
     request = Request("POST", "jobs", headers, body, deadline=deadline, options=given)
 
-    if coalesce is not None:
-        return (yield from _coalesce(flow, request, checked_seconds("coalesce", coalesce)))
     key = _new_id() if id is None else checked_text("id", str(id))
     receipt = yield from (_replace if options.get("replace") else _store)(flow, request, key)
     if id is not None and not receipt.is_new:
@@ -113,7 +101,7 @@ def _look_up(flow: Flow, id: str, deadline: float | None) -> Steps[dict[str, Any
 
 
 def _check_unique_options(options: Mapping[str, object]) -> None:
-    for name in ("id", "replace", "batch", "expires", "not_before", "coalesce"):
+    for name in ("id", "replace", "batch", "expires", "not_before"):
         value = options.get(name)
         if value is not None and value is not False:
             raise TypeError(f"unique cannot be combined with {name}")
@@ -188,53 +176,3 @@ def _replace_job(flow: Flow, request: Request, job: Mapping[str, Any]) -> Steps[
         raise IdReused(f"job {id!r} was not replaced, because it has ended", problem="id-reused")
     # Either a try whose answer was lost has replaced the job, or a concurrent call has, which counts as the later one.
     return _Receipt(id, current["state"], is_new=True, is_resent=True)
-
-
-def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:
-    """Returns a job that starts after this call: a new one, or one that the flow shows as scheduled and untried.
-
-    The clock only chooses which calls meet. A wrong one can cost a further job, but never a run.
-    """
-    _check_coalesced_options(request, period)
-    number, elapsed = divmod(time.time(), period)
-    digest = _digest(request, period, number)
-    request = request._replace(headers={**request.headers, **option_headers({"delay": period - elapsed})})
-    for index in range(1, _IDS_PER_PERIOD + 1):
-        key = f"coalesce-{digest}-{index}"
-        with contextlib.suppress(IdReused):  # an equal dict in another order
-            if (receipt := (yield from _store(flow, request, key))).is_new:
-                return receipt.id
-        try:
-            look_up = Request("GET", f"{job_path(key)}?by=key", deadline=request.deadline)
-            job = (yield from flow.send(look_up, deadline=0)).json()
-        except WorkpullingError:
-            break
-        if _awaits_first_attempt(job):
-            return str(job["id"])
-    return (yield from _store(flow, request, _new_id())).id
-
-
-def _awaits_first_attempt(job: dict[str, Any]) -> bool:
-    if job.get("phase") != "scheduled" or "notBefore" not in job or any(map(job.get, _SIGNS_OF_AN_ATTEMPT)):
-        return False
-    time_of = datetime.datetime.fromisoformat
-    return abs(time_of(job.get("nextTry", job["notBefore"])) - time_of(job["notBefore"])) < _SAME_START
-
-
-def _check_coalesced_options(request: Request, period: float) -> None:
-    for name in ("id", "delay", "not_before", "replace"):
-        if request.options.get(name) not in (None, False):
-            raise TypeError(f"coalesce chooses the job's id and start, so it cannot be combined with {name}")
-    expires = request.options.get("expires")
-    seconds = expires.total_seconds() if isinstance(expires, datetime.timedelta) else expires
-    if isinstance(seconds, int | float) and seconds <= period:
-        raise ValueError("expires must be longer than coalesce, or the job could expire before its start")
-
-
-def _digest(request: Request, period: float, number: float) -> str:
-    body = request.body
-    if request.headers["Content-Type"] == _codec.JSON:
-        with contextlib.suppress(ValueError):
-            body = json.dumps(json.loads(body), sort_keys=True).encode()
-    description = json.dumps([request.headers, float(period), number], sort_keys=True)
-    return hashlib.sha256(description.encode() + body).hexdigest()[:32]

@@ -71,7 +71,6 @@ class Task(Generic[P, R, Returned]):
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
-        coalesce: Duration | None = None,
         unique: bool | None = None,
         transaction: object = NO_TRANSACTION,
         **options: Unpack[JobOptions],
@@ -83,9 +82,7 @@ class Task(Generic[P, R, Returned]):
         option_headers(options)  # refuses unknown ones
         if options.get("content_type"):
             raise TypeError("a task's payload is JSON, so it takes no content_type")
-        given = given_options(
-            id=id, batch=batch, timeout=timeout, coalesce=coalesce, unique=unique, transaction=transaction
-        )
+        given = given_options(id=id, batch=batch, timeout=timeout, unique=unique, transaction=transaction)
         task = copy.copy(self)
         task._options = self._options | given | dict(options)
         return task
@@ -290,7 +287,7 @@ class Task(Generic[P, R, Returned]):
         self, client: Client | AsyncClient, iterables: tuple[Iterable[object], ...], resume: bool, window: int
     ) -> BatchRun:
         calls = self._calls("map", iterables)
-        options = self._options_for("map", refused={"id", "timeout", "coalesce", "unique", "transaction"})
+        options = self._options_for("map", refused={"id", "timeout", "unique", "transaction"})
         return BatchRun(
             client._flow, calls, options.pop("batch", None), resume, window, options, self.name, self._codec
         )
@@ -304,7 +301,7 @@ class Task(Generic[P, R, Returned]):
         resume: str | None,
     ) -> Steps[str]:
         calls = self._calls("batch", iterables)
-        options = self._options_for("batch", refused={"id", "coalesce", "unique", "transaction", "batch", "replace"})
+        options = self._options_for("batch", refused={"id", "unique", "transaction", "batch", "replace"})
         timeout = options.pop("timeout", None)
         return fan_out(client._flow, self._codec, calls, options, then, name, resume, timeout)
 

@@ -66,13 +66,13 @@ class StoredJob:
     def call(self) -> object:
         """Is equal for submissions that can share a job."""
         options = {name: value for name, value in self.options.items() if name != "timeout"}
-        return self.type, options, self.body if "unique" in options else self.payload
+        return self.type, options, self.body
 
     @property
     def phase(self) -> Phase | None:
         if not self.waits:
             return "running" if self.running else None
-        is_later = self.answer or self.is_blocked or self.options.keys() & {"delay", "not_before", "coalesce"}
+        is_later = self.answer or self.is_blocked or self.options.keys() & {"delay", "not_before"}
         return "scheduled" if is_later else "runnable"
 
     def status(self) -> dict[str, Any]:
@@ -173,8 +173,7 @@ class MemoryIntake:
         return _ok(answers)
 
     def _store(self, job: StoredJob) -> httpx.Response:
-        if job.options.keys() & {"unique", "coalesce"}:
-            # A period of coalesce lasts until its job has run, so that a test does not depend on the clock.
+        if "unique" in job.options:
             for other in self._jobs.values():
                 is_untried = other.waits and other.answer is None
                 if is_untried and other.call == job.call:
