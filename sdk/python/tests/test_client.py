@@ -167,21 +167,18 @@ def test_each_job_and_suffix_has_its_own_valid_batch_name():
     assert all(re.fullmatch(r"\w[\w-]{0,199}", name, re.ASCII) for name in names)
 
 
-RELEASED = (200, {}, '{"capabilities": ["batches"]}')
-
-
-def test_map_sends_a_released_producer_no_new_header():
-    with intake(RELEASED, (403, {}, "")) as server, pytest.raises(workpulling.AccessDenied):
-        next(Client("f", url=server.url).map([1], batch="may"))
-    assert [name for name in server.requests[1] if name.startswith("Workpulling")] == ["Workpulling-Batch"]
-    with intake(RELEASED) as server, pytest.raises(workpulling.InvalidRequest, match="older release"):
-        next(Client("f", url=server.url).map([1], batch="may", resume=True))
+@pytest.mark.parametrize("resume", [False, True])
+def test_map_says_whether_it_resumes_its_batch(resume):
+    with intake((404, {}, ""), (403, {}, "")) as server, pytest.raises(workpulling.AccessDenied):
+        next(Client("f", url=server.url).map([1], batch="may", resume=resume))
+    headers = server.requests[1]
+    assert (headers["Workpulling-Resume"], headers["Workpulling-Cancellations"]) == (str(resume).lower(), "0")
 
 
 def test_map_submits_the_payloads_before_a_failure_of_their_source():
-    with intake(RELEASED, (207, {}, '[{"id": "a", "status": 202}]')) as server, pytest.raises(ZeroDivisionError):
+    with intake((207, {}, '[{"id": "a", "status": 202}]')) as server, pytest.raises(ZeroDivisionError):
         next(Client("f", url=server.url).map(1 / number for number in (1, 0)))
-    assert len(server.requests) == 2
+    assert len(server.requests) == 1
 
 
 def test_a_warning_is_logged_once_and_then_rarely(monkeypatch, caplog):
@@ -221,9 +218,9 @@ def test_map_logs_the_warning_of_its_batch_and_does_without_it(monkeypatch, capl
         (200, {}, json.dumps({"items": [{"id": "a", "state": state, "result": "done"}]}))
         for state in ("stored", "confirmed")
     )
-    with intake(RELEASED, stored, closed, waiting, batch, done) as server:
+    with intake(stored, closed, waiting, batch, done) as server:
         assert list(Client("f", url=server.url).map([1])) == [b"done"]
-    assert (caplog.messages, len(server.requests)) == (logged, 6)
+    assert (caplog.messages, len(server.requests)) == (logged, 5)
 
 
 def test_options_become_headers():
@@ -325,12 +322,6 @@ def test_a_resumed_map_warns_once_of_its_cancelled_jobs(caplog):
         run._unread.detach()
         client._connection.run(run._submit())
     assert caplog.text.count("replace=True") == 1
-
-
-def test_succeeded_is_sent_under_the_name_that_every_producer_knows():
-    with intake((200, {}, '{"items": []}')) as server:
-        assert not list(Client("f", url=server.url).jobs(state="succeeded"))
-    assert "state=confirmed" in server.paths[0]
 
 
 @pytest.mark.parametrize("killed", [False, True])

@@ -39,7 +39,7 @@ class Intake(http.server.BaseHTTPRequestHandler):
 
     def answer(self, status=200):
         self.rfile.read(int(self.headers.get("content-length", 0)) if status != 413 else 0)
-        job = {"id": "a", "state": "confirmed", "attempts": 0, "capabilities": ["batches"]}
+        job = {"id": "a", "state": "confirmed", "attempts": 0}
         body = json.dumps([job] if "batch" in self.headers.get("content-type", "") else job).encode()
         self.wfile.write(b"HTTP/1.1 %d \r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
 

@@ -46,8 +46,7 @@ def test_limits_are_declared_before_the_hook():
     ("answer", "limit", "requests", "runs", "warnings"),
     [
         ((200, {}, '{"warning": "raise it"}'), "timeout", 3, 3, ["task a: raise it", "task b: raise it"]),
-        ((404, {}, ""), "timeout", 1, 3, ["too old"]),
-        ((404, {}, ""), "attempts", 1, 3, []),
+        ((404, {}, ""), "attempts", 3, 0, []),
         ((410, {}, ""), "timeout", 3, 0, []),
         ((400, {}, "wrong"), "timeout", 3, 0, []),
         (None, "timeout", 3, 0, []),

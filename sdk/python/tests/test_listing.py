@@ -43,7 +43,7 @@ def test_an_age_is_the_same_time_on_each_page(since):
     [
         ("counts", 403, {"type": "forbidden"}, AccessDenied, "--verb=browse"),
         ("jobs", 403, {"type": "forbidden"}, AccessDenied, "--verb=browse"),
-        ("jobs", 400, {"detail": 'the parameter "since" is not one of [key]'}, InvalidRequest, "since; upgrade"),
+        ("jobs", 400, {"detail": 'the parameter "since" is not one of [key]'}, InvalidRequest, "upgrade the flow"),
         ("jobs", 400, {"detail": "no such state"}, InvalidRequest, "^no such state$"),
         ("counts", 200, {"state": "Loading"}, Unavailable, "Loading; try again"),
     ],
@@ -51,10 +51,3 @@ def test_an_age_is_the_same_time_on_each_page(since):
 def test_a_refusal_names_the_remedy(call, status, body, kind, text):
     with intake((status, {}, json.dumps(body))) as server, pytest.raises(kind, match=text):
         list(getattr(Client("f", url=server.url), call)())
-
-
-@pytest.mark.parametrize(("alias", "state"), [("succeeded", "confirmed"), ("failed", "dead-lettered")])
-def test_an_alias_is_sent_as_its_state(alias, state):
-    with intake(PAGES[-1]) as server:
-        list(Client("f", url=server.url).jobs(state=alias))
-    assert server.paths == [f"/v1/flows/f/jobs?state={state}&after=0"]

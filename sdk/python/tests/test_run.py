@@ -181,6 +181,13 @@ def test_only_an_id_that_looks_full_needs_a_job_to_replace(also_captured):
     assert (own.submit("b"), first.result(TIMEOUT)) == (first, "B")
 
 
+@pytest.mark.parametrize(("alias", "page", "state"), [("succeeded", "a", "confirmed"), ("failed", "", "dead-lettered")])
+def test_a_list_takes_the_alias_of_a_state(also_captured, alias, page, state):
+    handle = read.options(key=alias).submit(page)
+    assert handle.wait(TIMEOUT).state == state
+    assert [job.id for job in app.client.jobs(state=alias, key=alias)] == [handle.id]
+
+
 def test_unique_calls_share_a_job_until_it_starts(also_captured):
     later = read.options(unique=True, delay=3600)
     first, other = later.submit("a"), later.submit("b")

@@ -35,7 +35,7 @@ def test_a_submission_has_the_type_and_only_the_given_arguments():
     assert server.bodies == [b'{"to":"ana","size":null,"copies":2}', b'{"to":"ana"}']
 
 
-def test_a_producer_without_types_needs_an_upgrade():
+def test_a_producer_that_does_not_know_an_option_needs_an_upgrade():
     refusal = (400, {}, json.dumps({"detail": "the option workpulling-type is unknown; the options are …"}))
     with intake(refusal) as server, pytest.raises(workpulling.InvalidRequest, match="upgrade the flow"):
         App("shop", url=server.url).task(lambda: 1, name="one").submit()
@@ -106,10 +106,9 @@ def test_the_type_and_the_arguments_decide_the_outcome(type, payload, status, te
     response = deliver(app, type, payload)
     assert (response.status_code, text in response.text.partition("\n")[0]) == (status, True)
     assert ("no task" in response.headers.get("workpulling-reason", "")) == ("no task" in text)
-    assert response.headers.get("workpulling-max-attempts") == ("3" if status == 500 else None)
 
 
-def test_an_exception_that_cannot_be_printed_keeps_the_tasks_attempts():
+def test_an_exception_that_cannot_be_printed_is_named():
     class Unprintable(Exception):
         def __str__(self):
             raise ValueError
@@ -121,7 +120,7 @@ def test_an_exception_that_cannot_be_printed_keeps_the_tasks_attempts():
         raise Unprintable
 
     response = deliver(app, "fail", {})
-    assert (response.text.partition("\n")[0], response.headers["workpulling-max-attempts"]) == ("Unprintable", "3")
+    assert (response.status_code, response.text.partition("\n")[0]) == (500, "Unprintable")
     assert "raise Unprintable" in response.text
 
 

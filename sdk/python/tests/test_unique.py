@@ -1,12 +1,11 @@
 """The requests of unique submissions. test_run.py has them against a real run."""
 
 import datetime
-import json
 
 import pytest
 from test_client import intake
 
-from workpulling import App, Client, InvalidRequest
+from workpulling import App, Client
 
 
 def test_each_call_has_its_own_key_and_the_handle_is_the_answered_job():
@@ -16,14 +15,6 @@ def test_each_call_has_its_own_key_and_the_handle_is_the_answered_job():
     assert ids == ["earlier", "a", "a"]
     assert [request["workpulling-unique"] for request in server.requests] == ["true", "true", None]
     assert len({request["idempotency-key"] for request in server.requests}) == 3
-
-
-def test_an_older_producer_is_named():
-    with (
-        intake((400, {}, json.dumps({"detail": "the option workpulling-unique is unknown"}))) as server,
-        pytest.raises(InvalidRequest, match="too old for unique jobs; upgrade the flow"),
-    ):
-        Client("f", url=server.url).submit(7, unique=True)
 
 
 @pytest.mark.parametrize(

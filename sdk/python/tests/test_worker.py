@@ -57,7 +57,7 @@ def test_an_exception_is_the_outcome(error, status, text, retry_after):
 @pytest.mark.parametrize("asks", [True, False])
 @pytest.mark.parametrize(
     ("outcome", "status"),
-    [(None, 204), ("done", 200), (object(), 500), (ValueError(), 500), (Reject(), 422), (Delay(), 503)],
+    [(None, 204), ("done", 200), (object(), 204), (ValueError(), 500), (Reject(), 422), (Delay(), 503)],
 )
 def test_any_answer_can_ask_for_a_fresh_worker(asks, outcome, status):
     def handler(_, job):
@@ -85,8 +85,9 @@ def test_sys_exit_logs_how_to_get_a_fresh_worker(caplog):
 
 
 @pytest.mark.parametrize("result", [float("nan"), object(), {"nested": b"bytes"}])
-def test_a_result_that_cannot_travel_fails_the_job_if_the_sidecar_names_no_flow(result):
-    assert post(worker(lambda _: result)).status_code == 500
+def test_a_result_that_cannot_travel_is_omitted(result):
+    response = post(worker(lambda _: result))
+    assert (response.status_code, "workpulling-result-omitted" in response.headers) == (204, True)
 
 
 @pytest.mark.parametrize(

@@ -134,13 +134,18 @@ const byStatus = new Map([
   [422, IdReused],
 ]);
 export const retriedStatuses = new Set([408, 429, 500, 502, 503, 504]);
+// The SDK sends only names that a producer of its own release knows.
+const UNKNOWN_NAME = /option workpulling-\S+ is unknown|parameter "\S+" is not one of/;
 
 /** Returns the error for an answer. problem is its JSON, which a proxy's answer may lack. */
 export function errorOf(status: number, problem: unknown, jobId?: string): WorkpullingError {
   const { type, title, detail } = Object(problem) as Record<string, unknown>;
   const name = typeof type === "string" ? type.slice(type.lastIndexOf("/") + 1) : "";
   const [head = "", tail = ""] = [title, detail].map((part) => (typeof part === "string" ? part : ""));
-  const text = tail.toLowerCase().includes(head.toLowerCase()) ? tail : [head, tail].filter(Boolean).join(": ");
+  let text = tail.toLowerCase().includes(head.toLowerCase()) ? tail : [head, tail].filter(Boolean).join(": ");
+  if (status === 400 && UNKNOWN_NAME.test(tail)) {
+    text = `the producer is older than this SDK, so upgrade the flow: ${text}`;
+  }
   const kind =
     byProblem.get(name) ?? byStatus.get(status) ?? (retriedStatuses.has(status) ? Unavailable : InvalidRequest);
   return new kind(text || `the server answered ${status}`, { problem: name || undefined, jobId });

@@ -16,7 +16,6 @@ import { currentJob } from "./context.js";
 import {
   asError,
   errorOf,
-  InvalidRequest,
   NotFinished,
   Reject,
   retriedStatuses,
@@ -117,13 +116,6 @@ const WARNING_SECONDS = 10;
 const UNAUTHORIZED_RETRIES = 4;
 // With any other problem, the intake says that it has changed nothing. A proxy's answer has none.
 const UNDECIDED_PROBLEMS = [undefined, "unavailable", "internal"];
-
-/** The features that an older producer lacks, by the header that it refuses. */
-const FEATURES: Partial<Record<string, string>> = {
-  type: "tasks",
-  batch: "batches",
-  unique: "unique jobs",
-};
 
 /** Returns monotonic seconds. */
 export const now = (): number => performance.now() / 1000;
@@ -273,7 +265,7 @@ export class Flow {
         this.jobWarnings.report(problem);
         error = errorOf(response.status, problem, jobId);
         if (response.status === 401 ? ++unauthorized > UNAUTHORIZED_RETRIES : !retriedStatuses.has(response.status))
-          throw this.#explainRefusal(error);
+          throw error;
         retryAfter = response.retryAfter;
       }
       const pause = this.pause(tries, error, retryAfter);
@@ -283,13 +275,6 @@ export class Flow {
       await sleep(Math.min(pause, left), signal);
       if (!(response instanceof NotConnected) && UNDECIDED_PROBLEMS.includes(error.problem)) onResend?.();
     }
-  }
-
-  #explainRefusal(error: WorkpullingError): WorkpullingError {
-    const unknown = /option workpulling-(\S+) is unknown/.exec(error.message)?.[1];
-    const feature = unknown && FEATURES[unknown];
-    if (!feature || !(error instanceof InvalidRequest)) return error;
-    return new InvalidRequest(`the producer of flow ${this.name} is too old for ${feature}; upgrade the flow`, error);
   }
 
   async lookUp(id: string, options: SendOptions): Promise<JobStatus> {

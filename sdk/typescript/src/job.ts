@@ -21,7 +21,7 @@ export interface Job {
   /** No counted attempt remains after this one. It is false if that is not known. */
   readonly lastAttempt?: boolean; // always set, but optional so that existing mocks of a Job compile
   readonly key: string | undefined;
-  /** The name of the job's flow. An older sidecar does not tell it. */
+  /** The name of the job's flow. */
   readonly flow: string | undefined;
   /** The name of the job's task, or the type of its event. Other jobs have dev.workpulling.job. */
   readonly type: string;
@@ -75,7 +75,7 @@ interface State {
 // Jobs that end sooner than this need no long poll for their cancellation.
 const WATCH_AFTER_MS = 100;
 const GONE = 410;
-// The sidecar waits this long once in an outage, and then answers at once. An older one ignores the parameter.
+// The sidecar waits this long once in an outage, and then answers at once.
 const SAVE_ROUTE = "checkpoint?wait=2s";
 
 /** Keeps a rejection that nobody awaits from ending the process. */

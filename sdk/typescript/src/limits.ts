@@ -16,16 +16,12 @@ export interface LimitOptions {
 
 export interface Limits {
   attempts: number | undefined;
-  hasDurations: boolean;
   declaration: string;
 }
 
 const MIN_SECONDS = 0.001;
 const MAX_SECONDS = 86400;
 const SECONDS_RANGE = `seconds from ${MIN_SECONDS} to ${MAX_SECONDS}`;
-const OLD_SIDECAR =
-  "the sidecar is too old for the timeout and backoff of tasks, so those of the pool and the flow apply; " +
-  "upgrade Workpulling, and restart the pool's workers";
 
 const isSeconds = (value: unknown): boolean =>
   typeof value === "number" && value >= MIN_SECONDS && value <= MAX_SECONDS;
@@ -53,22 +49,20 @@ export function limitsOf(task: string, { attempts, timeout, backoff }: LimitOpti
     initialBackoffSeconds: backoff?.[0],
     maxBackoffSeconds: backoff?.[1],
   });
-  return { attempts, hasDurations, declaration };
+  return { attempts, declaration };
 }
 
 /** Declares the limits of one worker's tasks. */
 export class LimitSender {
-  #unsupported = false;
-  readonly #warned = new Set<string>();
+  readonly #warnedTasks = new Set<string>();
 
   /** Resolves once the sidecar has the limits. It rejects with Cancelled if the attempt is over, and else with Delay. */
   async declare(limits: Limits, job: Attempt): Promise<void> {
     job.lastAttempt ||= job.attempt >= (limits.attempts ?? Infinity);
     const url = job.headers["workpulling-job-url"]; // runJob has none
-    if (url && !this.#unsupported) {
+    if (url) {
       this.#read(await askSidecar("PUT", `${url}/limits`, limits.declaration).catch(asError), job);
     }
-    if (this.#unsupported && limits.hasDurations) this.#warnOnce(OLD_SIDECAR, OLD_SIDECAR);
   }
 
   #read(outcome: Response | Error, job: Attempt): void {
@@ -76,12 +70,12 @@ export class LimitSender {
     switch (status) {
       case 200: {
         const { warning } = Object(decodeResult({ body, contentType: JSON_TYPE })) as { warning?: string };
-        if (warning) this.#warnOnce(job.type, `task ${job.type}: ${warning}`);
+        if (warning && !this.#warnedTasks.has(job.type)) {
+          this.#warnedTasks.add(job.type);
+          console.warn("workpulling: %s", `task ${job.type}: ${warning}`);
+        }
         break;
       }
-      case 404:
-        this.#unsupported = true;
-        break;
       case 410:
         job.cancelled = true;
         throw new Cancelled("the attempt ended before its task started");
@@ -92,11 +86,5 @@ export class LimitSender {
           `the task's limits were not declared, because PUT /limits failed: ${body.toString().trim()}`,
         );
     }
-  }
-
-  #warnOnce(subject: string, warning: string): void {
-    if (this.#warned.has(subject)) return;
-    this.#warned.add(subject);
-    console.warn("workpulling: %s", warning);
   }
 }

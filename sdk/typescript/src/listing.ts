@@ -1,11 +1,8 @@
 // Counts and lists the jobs of a flow.
 
-import { AccessDenied, InvalidRequest, Unavailable } from "./errors.js";
+import { AccessDenied, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
 import { type JobStatus, statusOf } from "./status.js";
-
-// An older producer knows only the names on the right.
-const STATE_ALIASES: Partial<Record<string, string>> = { succeeded: "confirmed", failed: "dead-lettered" };
 
 /** The unfinished jobs of a flow by phase, and its dead letters. */
 export interface JobCounts {
@@ -37,7 +34,7 @@ export async function* listJobs(flow: Flow, filter: JobFilter): AsyncGenerator<J
   const start = typeof since === "number" ? new Date(Date.now() - 1000 * since) : since;
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries<string | null | undefined>({
-    state: state && (STATE_ALIASES[state] ?? state),
+    state,
     type,
     key,
     since: start?.toISOString(),
@@ -64,12 +61,6 @@ async function browse(flow: Flow, path: string, signal?: AbortSignal): Promise<u
         "and bind that role to the app's ServiceAccount";
       throw new AccessDenied(`${error.message}; ${advice}`, error);
     }
-    if (!(error instanceof InvalidRequest)) throw error;
-    const unknown = /parameter "(type|since)" is not one of/.exec(error.message)?.[1];
-    if (!unknown) throw error;
-    throw new InvalidRequest(
-      `the producer of flow ${flow.name} is too old for the filter ${unknown}; upgrade the flow`,
-      error,
-    );
+    throw error;
   }
 }

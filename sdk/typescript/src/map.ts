@@ -173,14 +173,6 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
   /** Decides whether the batch is resumed, and notes its cancellations. */
   async #begin(): Promise<void> {
     const { batch: name, resume = false, replace } = this.#options;
-    const supported = (await this.#find({ method: "GET", path: "capabilities" })) as
-      { capabilities: string[] } | undefined;
-    if (!supported?.capabilities.includes("resume")) {
-      if (!resume) return; // such a producer refuses the headers
-      throw new errors.InvalidRequest(
-        `flow ${this.#flow.name} cannot resume a batch, because its producer is of an older release`,
-      );
-    }
     const request = { method: "GET", path: `batches/${this.#name}?own=true` };
     const batch = name === undefined ? undefined : ((await this.#find(request)) as Batch | undefined);
     this.#resumes = resume || batch?.resumable === true;

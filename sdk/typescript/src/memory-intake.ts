@@ -61,6 +61,8 @@ function isRepeat(a: Submission, b: Submission): boolean {
   return sameOptions && a.type === b.type && a.contentType === b.contentType && a.body.equals(b.body);
 }
 
+const ALIAS_OF_STATE: Partial<Record<string, string>> = { confirmed: "succeeded", "dead-lettered": "failed" };
+
 /** Reports whether the job can stand for a unique submission: it is an equal one, and no handler has had it. */
 function canShare(job: StoredJob, submission: Submission): boolean {
   const { state, phase, history } = job.status;
@@ -120,7 +122,6 @@ export class MemoryIntake {
     const [resource, name, action] = path.split("/").map(decodeURIComponent);
     const query = new URLSearchParams(search);
     this.#releaseFinalSteps();
-    if (resource === "capabilities") return json({ capabilities: ["resume"] });
     if (resource === "status") return this.#counts();
     if (name === undefined) return request.method === "POST" ? this.#submit(request) : this.#list(query);
     if (resource === "batches") return this.#onBatch(name, action, query);
@@ -280,7 +281,8 @@ export class MemoryIntake {
     const since = new Date(query.get("since") ?? 0);
     const jobs = [...this.#jobs.values()].filter(({ type, status: { state, phase, key, storedAt, endedAt } }) => {
       const recent = [storedAt, endedAt].some((time) => time && time >= since);
-      return recent && matches("state", state, phase) && matches("type", type) && matches("key", key);
+      const hasState = matches("state", state, phase, ALIAS_OF_STATE[state]);
+      return recent && hasState && matches("type", type) && matches("key", key);
     });
     return json({ items: jobs.map((job) => job.status) });
   }

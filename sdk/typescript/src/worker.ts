@@ -173,7 +173,7 @@ export class HttpWorker implements Worker {
     }
     if (job.saving) await job.saving;
     job.end();
-    const answer = isError(outcome) ? failureOf(outcome, job, route) : successOf(outcome, job, route);
+    const answer = isError(outcome) ? failureOf(outcome, job) : successOf(outcome, job, route);
     if (answer.status < 300 && job.uninterrupted) answer.headers = { ...answer.headers, ...UNINTERRUPTED };
     if (job.replacesWorker) answer.headers = { ...answer.headers, "workpulling-replace-worker": "true" };
     const log = job.log?.close();
@@ -213,12 +213,10 @@ function successOf(value: unknown, job: Attempt, route?: Route): Answer {
   } catch {
     if (isUnfinished(value)) {
       const message = "the result holds a promise, a generator or a stream; await or read it in the handler";
-      return failureOf(new TypeError(message), job, route);
+      return failureOf(new TypeError(message), job);
     }
   }
   const fault = `JSON cannot hold the ${findUnwritable(value, replacer) ?? "result"}`;
-  // A sidecar that names no flow would store an empty result.
-  if (job.flow === undefined) return failureOf(new TypeError(fault), job, route);
   console.warn("workpulling: job %j is confirmed without its result: %s", job.id, fault);
   // The text is ASCII without a percent sign, and so is its own encoding.
   const headers = { "workpulling-result-omitted": fault.slice(0, MAX_EXPLANATION_BYTES) };
@@ -227,16 +225,16 @@ function successOf(value: unknown, job: Attempt, route?: Route): Answer {
 }
 
 /** The message goes into the body, not Workpulling-Reason, so that the producer does not log payloads. */
-function failureOf(error: Error, job: Attempt, route?: Route): Answer {
+function failureOf(error: Error, job: Attempt): Answer {
   try {
-    return describeFailure(error, job, route);
+    return describeFailure(error, job);
   } catch {
     // The job must get its outcome even if a getter of the error throws.
-    return describeFailure(new Error("the handler has thrown an error that cannot be printed"), job, route);
+    return describeFailure(new Error("the handler has thrown an error that cannot be printed"), job);
   }
 }
 
-function describeFailure(error: Error, job: Attempt, route?: Route): Answer {
+function describeFailure(error: Error, job: Attempt): Answer {
   const status = responseStatusOf(error);
   if (status !== 500) {
     const reason = error instanceof UnknownTask && { "workpulling-reason": error.message };
@@ -248,9 +246,7 @@ function describeFailure(error: Error, job: Attempt, route?: Route): Answer {
     if (job.log) job.log.report(print);
     else print();
   }
-  // An older sidecar learns the limit only from this header.
-  const headers = route?.limits?.attempts ? { "workpulling-max-attempts": route.limits.attempts } : undefined;
-  return { ...textAnswer(status, reportOf(error)), headers, error };
+  return { ...textAnswer(status, reportOf(error)), error };
 }
 
 function hasToken(request: IncomingMessage, token: Buffer): boolean {

@@ -78,14 +78,17 @@ test("a result is what its type says, or is omitted", async () => {
 
 test("a task is a function, and its jobs have its name as their type", async (t) => {
   const batch = '[{"status": 400, "problem": {"title": "refused"}}]';
-  const { url, requests } = await intake(t, [[201, {}, '{"id": "a"}'], [404], [207, {}, batch]]);
+  const { url, requests } = await intake(t, [
+    [201, {}, '{"id": "a"}'],
+    [207, {}, batch],
+  ]);
   const double = new App("f", { url }).task("verdoppeln/ä", (number: number) => 2 * number);
   assert.equal(double(2), 4);
   assert.equal((await double.options({ key: "k", delay: 1 }).submit(2, { delay: 2, id: "mine" })).id, "a");
   const outcomes = [];
   for await (const outcome of double.options({ key: "k" }).map([NaN, 3])) outcomes.push(String(outcome));
 
-  const [submitted, , mapped] = requests;
+  const [submitted, mapped] = requests;
   const headers = ["workpulling-type", "workpulling-key", "workpulling-delay", "idempotency-key", "body"];
   assert.deepEqual(
     headers.map((name) => submitted?.[name]),
@@ -96,7 +99,7 @@ test("a task is a function, and its jobs have its name as their type", async (t)
   assert.equal(mapped?.["workpulling-key"], "k");
 });
 
-test("a producer without tasks must be upgraded", async (t) => {
+test("a producer that does not know an option must be upgraded", async (t) => {
   const { url } = await intake(t, [[400, {}, '{"detail": "the option workpulling-type is unknown; the options…"}']]);
   const submission = new App("f", { url }).task("a", () => 1).submit();
   await assert.rejects(submission, { name: "InvalidRequest", message: /upgrade the flow/ });
@@ -159,24 +162,23 @@ test("a job's type chooses its task", async (t) => {
   assert.match(String(untyped.error), /--type/);
 });
 
-test("every failure of a task tells its attempts", async (t) => {
+test("each outcome of a task has its status", async (t) => {
   let outcome: unknown;
   const app = new App("f");
   app.task("limited", () => outcome, { attempts: 3 });
   app.task("plain", () => outcome);
   const post = await serve(t, app);
-  for (const [type, value, ...want] of [
-    ["limited", new Error(), 500, "3"],
-    ["limited", NaN, 500, "3"],
-    ["limited", Object.defineProperty(new Error(), "message", { get: () => assert.fail() }), 500, "3"],
-    ["limited", new Reject(), 422, null],
-    ["limited", new Delay(), 503, null],
-    ["limited", 1, 200, null],
-    ["plain", new Error(), 500, null],
+  for (const [type, value, status] of [
+    ["limited", new Error(), 500],
+    ["limited", NaN, 204],
+    ["limited", Object.defineProperty(new Error(), "message", { get: () => assert.fail() }), 500],
+    ["limited", new Reject(), 422],
+    ["limited", new Delay(), 503],
+    ["limited", 1, 200],
+    ["plain", new Error(), 500],
   ] as const) {
     outcome = value;
-    const response = await post({ "ce-type": type }, "{}");
-    assert.deepEqual([response.status, response.headers.get("workpulling-max-attempts")], want);
+    assert.equal((await post({ "ce-type": type }, "{}")).status, status);
   }
 });
 

@@ -116,6 +116,7 @@ test("ids, cancellations, counts and lists work as in a flow", async () => {
   await jobs.run();
   assert.deepEqual(ran, ["double 2"]);
   assert.equal(await replaced.cancel(), false);
+  assert.deepEqual(await all(app.client.jobs({ state: "succeeded" })), [await replaced.status()]);
   await assert.rejects(cancelled.result(), { name: "JobCancelled" });
   await assert.rejects(double.job("b").status(), { name: "NotFound" });
   const quit = app.task("quit", async () => {

@@ -69,28 +69,24 @@ test("concurrent calls share connections and a signal", async (t) => {
   assert.deepEqual(events, Array(32).fill("connection"));
 });
 
-const released: Answer = [200, {}, '{"capabilities": ["batches"]}'];
-
-test("map sends a released producer no new header", async (t) => {
-  const { url, requests } = await intake(t, [released, [403], released]);
-  const first = (resume: boolean) =>
-    new Client("f", { url }).map([1], { batch: "may", resume })[Symbol.asyncIterator]().next();
-  await assert.rejects(first(false), { name: "AccessDenied" });
-  assert.deepEqual(
-    Object.keys(requests[1] ?? {}).filter((name) => name.startsWith("workpulling")),
-    ["workpulling-batch"],
-  );
-  await assert.rejects(first(true), /older release/);
+test("map says whether it resumes its batch", async (t) => {
+  for (const resume of [false, true]) {
+    const { url, requests } = await intake(t, [[404], [403]]);
+    const results = new Client("f", { url }).map([1], { batch: "may", resume });
+    await assert.rejects(results[Symbol.asyncIterator]().next(), { name: "AccessDenied" });
+    const headers = requests[1];
+    assert.deepEqual([headers?.["workpulling-resume"], headers?.["workpulling-cancellations"]], [String(resume), "0"]);
+  }
 });
 
 test("map submits the payloads before a failure of their source", async (t) => {
-  const { url, requests } = await intake(t, [released, [207, {}, '[{"id": "a", "status": 202}]']]);
+  const { url, requests } = await intake(t, [[207, {}, '[{"id": "a", "status": 202}]']]);
   function* payloads() {
     yield 1;
     throw new Error("broken");
   }
   await assert.rejects(new Client("f", { url }).map(payloads())[Symbol.asyncIterator]().next(), /broken/);
-  assert.equal(requests.length, 2);
+  assert.equal(requests.length, 1);
 });
 
 test("a warning is logged once, and then rarely", (t) => {
@@ -134,12 +130,12 @@ test("map logs the warning of its batch, and does without it", async (t) => {
     const server = http.createServer().on("request", () => (now += 1000));
     const { url, requests } = await intake(
       t,
-      [released, stored, [200, {}, "{}"], page("stored"), batch, [200, {}, "{}"], page("confirmed")],
+      [stored, [200, {}, "{}"], page("stored"), batch, [200, {}, "{}"], page("confirmed")],
       server,
     );
     const results = [];
     for await (const result of new Client("f", { url }).map([1])) results.push(String(result));
-    assert.deepEqual([results, requests.length], [["done"], 7]);
+    assert.deepEqual([results, requests.length], [["done"], 6]);
   }
   assert.deepEqual(logged(), ["workpulling: flow f: they fail"]);
 });
@@ -199,7 +195,7 @@ test("a batch is filled, closed and read", async (t) => {
 
 test("a map that is never read warns", async (t) => {
   const logged = recordWarnings(t);
-  const client = new Client("f", { url: (await intake(t, [released, [403]])).url });
+  const client = new Client("f", { url: (await intake(t, [[403]])).url });
   t.mock.timers.enable({ apis: ["setTimeout"] });
   const read = client.map([1])[Symbol.asyncIterator]().next();
   client.map([1]);

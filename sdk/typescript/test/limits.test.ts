@@ -52,8 +52,7 @@ test("limits are declared before the hook", async (t) => {
 
 const answers: [status: number, body: string, limits: TaskOptions, requests: number, runs: number, log: RegExp][] = [
   [200, '{"warning": "raise it"}', { timeout: 3 }, 3, 3, /^.*task a: raise it\n.*task b: raise it$/],
-  [404, "", { timeout: 3 }, 1, 3, /^.*too old.*$/],
-  [404, "", { attempts: 3 }, 1, 3, /^$/],
+  [404, "", { attempts: 3 }, 3, 0, /^$/],
   [410, "", { timeout: 3 }, 3, 0, /^$/],
   [400, "wrong", { timeout: 3 }, 3, 0, /^$/],
   [0, "", { timeout: 3 }, 3, 0, /^$/],

@@ -31,22 +31,11 @@ test("a refusal names the remedy", async (t) => {
   for (const [call, status, body, name, message] of [
     ["counts", 403, { type: "forbidden" }, "AccessDenied", /--verb=browse/],
     ["jobs", 403, { type: "forbidden" }, "AccessDenied", /--verb=browse/],
-    ["jobs", 400, { detail: 'the parameter "since" is not one of [key]' }, "InvalidRequest", /since; upgrade/],
+    ["jobs", 400, { detail: 'the parameter "since" is not one of [key]' }, "InvalidRequest", /upgrade the flow/],
     ["jobs", 400, { detail: "no such state" }, "InvalidRequest", /^no such state$/],
     ["counts", 200, { state: "Loading" }, "Unavailable", /Loading; try again/],
   ] as const) {
     const client = new Client("f", { url: (await intake(t, [[status, {}, JSON.stringify(body)]])).url });
     await assert.rejects(call === "counts" ? client.counts() : client.jobs().next(), { name, message });
-  }
-});
-
-test("an alias is sent as its state", async (t) => {
-  for (const [alias, state] of [
-    ["succeeded", "confirmed"],
-    ["failed", "dead-lettered"],
-  ] as const) {
-    const { url, requests } = await intake(t, [[200, {}, '{"items": []}']]);
-    await new Client("f", { url }).jobs({ state: alias }).next();
-    assert.equal(requests[0]?.path, `/v1/flows/f/jobs?state=${state}&after=0`);
   }
 });

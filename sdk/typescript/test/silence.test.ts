@@ -57,11 +57,11 @@ test("the caller's timeout also ends the repeat", async (t) => {
 
 test("waits and look-ups keep their limits, and a bulk submission is repeated", async (t) => {
   const empty: Answer = [200, {}, "{}"];
-  const { url } = await intake(t, [empty, empty, [200, {}, '{"capabilities": ["batches"]}'], "hang", [403]]);
+  const { url } = await intake(t, [empty, empty, "hang", [403]]);
   const client = new Client("f", { url });
   const timeouts = shortenTimeouts(t);
   await client.job("a").result();
   await client.job("a").status();
   await assert.rejects(client.map([1])[Symbol.asyncIterator]().next(), { name: "AccessDenied" });
-  assert.deepEqual(timeouts().slice(0, 5), [15, 45, 45, 5, 45]);
+  assert.deepEqual(timeouts().slice(0, 4), [15, 45, 5, 45]);
 });

@@ -19,8 +19,8 @@ test("each unique call has its own key, and its handle is the job that the flow 
   assert.equal(new Set(requests.map((request) => request["idempotency-key"])).size, 3);
 });
 
-test("unique is refused beside options that contradict it, and by an older producer", async (t) => {
-  const { url, requests } = await intake(t, [[400, {}, '{"detail": "the option workpulling-unique is unknown; …"}']]);
+test("unique is refused beside options that contradict it", async (t) => {
+  const { url, requests } = await intake(t, []);
   const client = new Client("f", { url });
   const conflicts: SubmitOptions = {
     id: "a",
@@ -34,7 +34,6 @@ test("unique is refused beside options that contradict it, and by an older produ
   }
   assert.throws(() => client.map([1], { unique: true } as object), /unique is for submit, not for map/);
   assert.equal(requests.length, 0);
-  await assert.rejects(client.submit(1, { unique: true }), /too old for unique jobs; upgrade the flow/);
 });
 
 test("a capture merges equal unique calls until the job starts or is cancelled", async () => {

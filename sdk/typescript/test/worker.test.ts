@@ -119,7 +119,7 @@ test("any answer can ask for a fresh worker", async (t) => {
         assert.equal(response.headers.get("workpulling-replace-worker"), asks ? "true" : null);
         assert.equal((await runJob(app, 1)).replaceWorker, asks || undefined);
       }
-      assert.deepEqual(statuses, [204, 200, 500, 500, 422, 503]);
+      assert.deepEqual(statuses, [204, 200, 204, 500, 422, 503]);
     }
   }
 });
@@ -153,7 +153,6 @@ test("a result that cannot be written is omitted, and names no content", async (
       [response.status, response.headers.get("workpulling-result-omitted")],
       [204, `JSON cannot hold the ${fault}`.slice(0, 200)],
     );
-    assert.equal((await post()).status, 500, "an older sidecar would store an empty result");
     const { state, error } = await runJob(returning, 1);
     assert.deepEqual([state, error?.name], ["confirmed", "ResultUnavailable"]);
   }

@@ -48,7 +48,7 @@ def answer_unless_job(method: str, headers: dict[str, str], local: bool) -> Answ
     return None
 
 
-def answer_of(job: Job, value: object, dump: Dump | None, attempts: int | None) -> Answer:
+def answer_of(job: Job, value: object, dump: Dump | None) -> Answer:
     if not isinstance(value, BaseException):
         try:
             value = value if dump is None else dump(value)
@@ -60,7 +60,7 @@ def answer_of(job: Job, value: object, dump: Dump | None, attempts: int | None) 
             explains_itself = isinstance(error, _codec.ValueChanged) and not undone
             value = TypeError(str(error) if explains_itself else f"JSON cannot hold {text}")
             value.__cause__ = error
-            if job.flow is not None and not undone:  # a sidecar that names no flow would store an empty result
+            if not undone:
                 log.warning("job %r is confirmed without its result: %s", job.id, value)
                 explanation = quote(str(value), safe=" []*,")[:_EXPLANATION_BYTES]
                 explanation = re.sub(r"(%\w?\w?)+$", "", explanation)  # the cut may have split a character
@@ -81,8 +81,7 @@ def answer_of(job: Job, value: object, dump: Dump | None, attempts: int | None) 
         message = _with_traceback(message, value)
     if isinstance(value, SystemExit) and not job._replaces_worker:
         log.warning("sys.exit has ended only the job %r; to get a fresh worker, call job.replace_worker()", job.id)
-    limit = () if attempts is None else ((b"workpulling-max-attempts", b"%d" % attempts),)
-    return Answer(500, message, error=value, headers=limit)
+    return Answer(500, message, error=value)
 
 
 def summary(error: BaseException) -> str:

@@ -1,6 +1,7 @@
 """The exceptions that end a job in a worker, and the errors of a client."""
 
 import math
+import re
 
 
 class Reject(Exception):
@@ -109,6 +110,8 @@ _BY_STATUS: dict[int, type[WorkpullingError]] = {
     422: IdReused,
 }
 RETRIED_STATUSES = frozenset({408, 429, 500, 502, 503, 504})
+# The SDK sends only names that a producer of its own release knows.
+_UNKNOWN_NAME = re.compile(r'option workpulling-\S+ is unknown|parameter "\S+" is not one of')
 
 
 def error_of(status: int, problem: object, job_id: str | None) -> WorkpullingError:
@@ -117,6 +120,8 @@ def error_of(status: int, problem: object, job_id: str | None) -> WorkpullingErr
     name = str(members.get("type", "")).rpartition("/")[2]
     title, detail = str(members.get("title", "")), str(members.get("detail", ""))
     text = detail if title.lower() in detail.lower() else f"{title}: {detail}".removesuffix(": ")
+    if status == 400 and _UNKNOWN_NAME.search(detail):
+        text = f"the producer is older than this SDK, so upgrade the flow: {text}"
     fallback = Unavailable if status in RETRIED_STATUSES else InvalidRequest
     kind = _BY_PROBLEM.get(name) or _BY_STATUS.get(status, fallback)
     return kind(text or f"the server answered {status}", problem=name or None, job_id=job_id)

@@ -26,7 +26,7 @@ DEFAULT_TYPE = "dev.workpulling.job"
 WORKER_TOKEN = "workpulling-worker-token"
 _REPORT_INTERVAL = 0.5
 _GONE = 410
-# The sidecar waits this long once in an outage, and then answers at once. An older one ignores the parameter.
+# The sidecar waits this long once in an outage, and then answers at once.
 _SAVE_ROUTE = "checkpoint?wait=2s"
 
 
@@ -41,7 +41,7 @@ class Job:
         """No counted attempt remains after this one. It is False if that is not known."""
         self.key = unquote(headers.get("workpulling-key", "")) or None
         self.flow = headers.get("x-workpulling-flow")
-        """The name of the job's flow, or None if the sidecar is too old to tell."""
+        """The name of the job's flow."""
         self.type = unquote(headers.get("ce-type", DEFAULT_TYPE))
         """The type of the job's event, which is the name of its task."""
         self.checkpoint: Any = None

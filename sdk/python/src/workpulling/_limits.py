@@ -13,15 +13,10 @@ Duration = float | datetime.timedelta
 _MIN_SECONDS = 0.001
 _MAX_SECONDS = 86400
 _FAILED = "the task's limits were not declared, because PUT /limits failed: {}"
-_OLD_SIDECAR = (
-    "the sidecar is too old for the timeout and backoff of tasks, so those of the pool and the flow apply; "
-    "upgrade Workpulling, and restart the pool's workers"
-)
 
 
 class Limits(NamedTuple):
     attempts: int | None
-    has_durations: bool
     declaration: bytes
 
 
@@ -43,7 +38,7 @@ def limits_of(
         if first > longest:
             raise ValueError("backoff must start with the shorter pause, such as (10, 600)")
         members |= {"initialBackoffSeconds": first, "maxBackoffSeconds": longest}
-    return Limits(attempts, timeout is not None or backoff is not None, to_json(members)) if members else None
+    return Limits(attempts, to_json(members)) if members else None
 
 
 def _checked_seconds(name: str, value: Duration) -> float:
@@ -57,8 +52,7 @@ class LimitSender:
     """Declares the limits of one worker's tasks."""
 
     def __init__(self) -> None:
-        self._unsupported = False
-        self._warned: set[str] = set()
+        self._warned_tasks: set[str] = set()
         self._connections = SidecarConnections()
 
     async def declare(self, limits: Limits, job: Job) -> None:
@@ -66,10 +60,8 @@ class LimitSender:
         if limits.attempts is not None and job.attempt >= limits.attempts:
             job.last_attempt = True
         url = job.headers.get("workpulling-job-url")  # run_job has none
-        if url and not self._unsupported:
+        if url:
             await self._send(f"{url}/limits", limits, job)
-        if self._unsupported and limits.has_durations:
-            self._warn_once(_OLD_SIDECAR, _OLD_SIDECAR)
 
     async def _send(self, url: str, limits: Limits, job: Job) -> None:
         try:
@@ -80,17 +72,12 @@ class LimitSender:
         match status:
             case 200:
                 answer = decode_result(body, JSON)
-                if isinstance(answer, dict) and answer.get("warning"):
-                    self._warn_once(job.type, f"task {job.type}: {answer['warning']}")
-            case 404:
-                self._unsupported = True
+                has_warning = isinstance(answer, dict) and answer.get("warning")
+                if has_warning and job.type not in self._warned_tasks:
+                    self._warned_tasks.add(job.type)
+                    log.warning("task %s: %s", job.type, answer["warning"])
             case 410:
                 job._cancel()
                 raise Cancelled("the attempt ended before its task started")
             case _:
                 raise Delay(1, _FAILED.format(body.decode(errors="replace").strip()))
-
-    def _warn_once(self, subject: str, warning: str) -> None:
-        if subject not in self._warned:
-            self._warned.add(subject)
-            log.warning("%s", warning)

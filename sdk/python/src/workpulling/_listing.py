@@ -2,16 +2,12 @@
 
 import dataclasses
 import datetime
-import re
 from typing import Literal, TypedDict
 from urllib.parse import urlencode
 
 from ._connection import Request, Response, Steps
-from ._errors import AccessDenied, InvalidRequest, Unavailable
+from ._errors import AccessDenied, Unavailable
 from ._operations import Flow, JobStatus, Phase, State
-
-# An older producer knows only the names on the right.
-_STATE_ALIASES = {"succeeded": "confirmed", "failed": "dead-lettered"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,8 +34,6 @@ def query_of(filter: JobFilter) -> dict[str, str]:
     if unknown := filter.keys() - JobFilter.__annotations__.keys():
         raise TypeError(f"unknown option {min(unknown)}")
     query = {name: str(value) for name, value in filter.items() if value is not None}
-    if "state" in query:
-        query["state"] = _STATE_ALIASES.get(query["state"], query["state"])
     since = filter.get("since")
     if isinstance(since, int | float):
         since = datetime.timedelta(seconds=since)
@@ -59,13 +53,7 @@ def count_jobs(flow: Flow) -> Steps[JobCounts]:
 
 def job_page(flow: Flow, query: dict[str, str], after: int) -> Steps[tuple[list[JobStatus], int | None]]:
     """Returns a page, which can be empty, and the position of the next one if there is one."""
-    try:
-        page = (yield from _browse(flow, "jobs?" + urlencode(query | {"after": str(after)}))).json()
-    except InvalidRequest as error:
-        if not (unknown := re.search(r'parameter "(type|since)" is not one of', str(error))):
-            raise
-        advice = f"the producer of flow {flow.name} is too old for the filter {unknown[1]}; upgrade the flow"
-        raise InvalidRequest(advice, problem=error.problem) from None
+    page = (yield from _browse(flow, "jobs?" + urlencode(query | {"after": str(after)}))).json()
     return [JobStatus._of(job) for job in page["items"]], page.get("next")
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from ._bulk import CHUNK_JOBS, UNKNOWN, BulkSubmission, Entry
 from ._connection import Request, Steps
-from ._errors import InvalidRequest, JobCancelled, JobFailed, NotFound, ResultUnavailable, WorkpullingError
+from ._errors import JobCancelled, JobFailed, NotFound, ResultUnavailable, WorkpullingError
 from ._job import log
 from ._operations import PAGE_JOBS, Flow, JobOptions, decode_outcome, outcome_of
 from ._task_codec import TaskCodec
@@ -121,15 +121,6 @@ class BatchRun(BulkSubmission):
 
     def _begin(self) -> Steps[None]:
         """Decides whether the batch is resumed, and notes its cancellations."""
-        supported: list[str] = []
-        with contextlib.suppress(NotFound):  # the submission says what is missing
-            supported = (yield from self._flow.send(Request("GET", "capabilities"))).json()["capabilities"]
-        if "resume" not in supported:  # such a producer refuses the headers
-            if self._resumes:
-                raise InvalidRequest(
-                    f"flow {self._flow.name} cannot resume a batch, because its producer is of an older release"
-                )
-            return
         batch: dict[str, Any] = {}
         if self._named:
             with contextlib.suppress(NotFound):

@@ -1,10 +1,9 @@
 """Submits one job."""
 
-import contextlib
 import re
 import time
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, NamedTuple, Unpack
 from urllib.parse import quote, unquote
 
@@ -19,11 +18,6 @@ from ._warning import UNSUCCESSFUL_STATES, describe_ended_job
 _UNIQUE_ADVICE = "to run a task after the last of several changes, use the option unique instead of id and replace"
 _FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
 """Matches the start of the full id of a job that an SDK has submitted, by itself or as a member of a batch."""
-_FEATURE_OF_OPTION = {
-    "type": "tasks",
-    "batch": "batches",
-    "unique": "unique jobs",
-}
 
 
 class _Receipt(NamedTuple):
@@ -115,23 +109,9 @@ def _new_id() -> str:
 
 def _store(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
     request = request._replace(headers={**request.headers, "Idempotency-Key": key, **trace_headers()}, repeats=True)
-    with _explaining_old_producer(flow):
-        response, is_resent = yield from flow.exchange(request, key, request.deadline)
+    response, is_resent = yield from flow.exchange(request, key, request.deadline)
     answer = response.json()
     return _Receipt(answer["id"], answer.get("state", ""), answer.get("new", False), is_resent)
-
-
-@contextlib.contextmanager
-def _explaining_old_producer(flow: Flow) -> Iterator[None]:
-    """Names the feature and the remedy if the producer refuses a header that it does not know."""
-    try:
-        yield
-    except InvalidRequest as error:
-        unknown = re.search(r"option workpulling-(\S+) is unknown", str(error))
-        if unknown is None or unknown[1] not in _FEATURE_OF_OPTION:
-            raise
-        advice = f"the producer of flow {flow.name} is too old for {_FEATURE_OF_OPTION[unknown[1]]}; upgrade the flow"
-        raise InvalidRequest(advice, problem=error.problem, job_id=error.job_id) from None
 
 
 def _replace(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:

@@ -21,6 +21,7 @@ from ._operations import Phase, State
 
 _sequences = itertools.count(1)
 _COUNT_OF_STATE = {"dead-lettered": "deadLettered"}
+_ALIAS_OF_STATE = {"confirmed": "succeeded", "dead-lettered": "failed"}
 
 
 @dataclasses.dataclass(eq=False)
@@ -129,8 +130,6 @@ class MemoryIntake:
                     counts = collections.Counter(job.phase or job.state for job in self._jobs.values())
                     phases: list[Phase] = ["scheduled", "blocked", "runnable", "running"]
                     return _ok({"counts": {"deadLetters": counts["dead-lettered"]} | {p: counts[p] for p in phases}})
-                case "GET", "capabilities":
-                    return _ok({"capabilities": ["resume"]})
         return _problem(404, "not-found", f"the test has captured nothing for {unquote(request.path)}")
 
     def _close(self, name: str) -> None:
@@ -211,7 +210,8 @@ def _parts(request: Request) -> list[str]:
 
 
 def _matches(job: StoredJob, query: Mapping[str, str]) -> bool:
-    accepted = {"state": (job.state, job.phase), "type": (job.type,), "key": (job.status()["key"],)}
+    states = (job.state, job.phase, _ALIAS_OF_STATE.get(job.state))
+    accepted = {"state": states, "type": (job.type,), "key": (job.status()["key"],)}
     return all(query[name] in values for name, values in accepted.items() if name in query)
 
 

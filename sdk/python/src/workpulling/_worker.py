@@ -162,7 +162,7 @@ class _Service(abc.ABC):
             try:
                 await self._start()
             except Exception as error:
-                return answer_of(job, error, None, None)
+                return answer_of(job, error, None)
         prepare_output()
         return await self._answer(body, job, self._variables)
 
@@ -186,11 +186,10 @@ class _Service(abc.ABC):
 
     async def _attempt(self, body: bytes, job: Job) -> Answer:
         watch = asyncio.get_running_loop().call_later(_WATCH_AFTER, job._watch)
-        dump, attempts = None, None
+        dump = None
         try:
             decode, process, dump, limits = self._route(job)
             if limits is not None:  # before decode, which runs the app's validators
-                attempts = limits.attempts
                 await self._limit_sender.declare(limits, job)
             payload = decode(body, job.headers.get("content-type", ""))
             if "workpulling-checkpoint-bytes" in job.headers:
@@ -201,7 +200,7 @@ class _Service(abc.ABC):
         finally:
             watch.cancel()
             job._ended, job._on_cancel = True, None
-        return answer_of(job, value, dump, attempts)
+        return answer_of(job, value, dump)
 
 
 class Worker(_Service):

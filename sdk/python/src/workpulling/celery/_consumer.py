@@ -158,7 +158,7 @@ class JobConsumer(_Service):
 
     async def _check_pool(self, job: Job) -> None:
         status, body = await self._sidecar.send("GET", f"{job.headers['workpulling-job-url']}/pool", b"")
-        if status == 200:  # an older sidecar lacks the route
+        if status == 200:
             pool = json.loads(body)
             self.main_thread.call(self._warn_of_differences, pool["concurrency"], pool["flows"])
 
