@@ -7,12 +7,12 @@ import signal
 import socket
 import sys
 
+import httpx
 import pytest
 from ports import reserved_port
 from test_supervisor import TIMEOUT, Bed, eventually, runs
 
 from workpulling import _server, batched_worker, worker
-from workpulling._httpx import httpx
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="processes need Linux")
 

@@ -4,17 +4,16 @@ import asyncio
 import contextlib
 import datetime
 import json
-import random
 
 import pytest
 from test_client import intake
 from test_worker import JOB, post
 
 from workpulling import App, current_job
-from workpulling._sidecar import SidecarConnections, parse_answer
+from workpulling._sidecar import aask_sidecar
 from workpulling.testing import run_job
 
-ANSWER = b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\n{}"
+ANSWER = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
 
 
 def deliver(app, sidecar, type, headers=JOB):
@@ -87,17 +86,8 @@ def test_a_connection_is_kept_until_the_sidecar_closes_it():
                 writer.write(ANSWER)
 
     async def send():
-        connections = SidecarConnections()
         async with await asyncio.start_server(answer_twice, "127.0.0.1", 0) as server:
             url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/limits"
-            return [await connections.send("PUT", url, b"{}") for _ in range(4)]
+            return [(await aask_sidecar("PUT", url, b"{}"))[:2] for _ in range(4)]
 
     assert (asyncio.run(send()), len(accepted)) == ([(200, b"{}")] * 4, 2)
-
-
-def test_only_a_whole_answer_is_parsed():
-    assert not any(parse_answer(ANSWER[:end], closed=True) for end in range(len(ANSWER)))
-    chance = random.Random(1)
-    for _ in range(5000):
-        damaged = bytes(byte if chance.random() < 0.95 else chance.randrange(256) for byte in ANSWER)
-        assert (answer := parse_answer(damaged, closed=True)) is None or damaged.endswith(b"\r\n\r\n" + answer[1])

@@ -15,7 +15,7 @@ import sys
 import pytest
 
 from workpulling import Job, _job_log, _worker, batched_worker, worker
-from workpulling._httpx import httpx
+from workpulling._http import Response
 
 LIMIT = 100
 
@@ -101,7 +101,7 @@ async def only_the_end_is_sent():
 
     def ask_sidecar(method, url, body, timeout):
         requests.put((url, body))
-        return httpx.Response(statuses.pop(0) if statuses else 500)
+        return Response(statuses.pop(0) if statuses else 500)
 
     def handler(_):
         sys.stdout.write("x\n" * LIMIT)
@@ -131,6 +131,6 @@ def test_output():
 
 if __name__ == "__main__":
     _worker._WATCH_AFTER = 3600
-    _job_log.ask_sidecar = lambda *_: httpx.Response(500)
+    _job_log.ask_sidecar = lambda *_: Response(500)
     for case in PRINTED:
         asyncio.run(case())

@@ -6,11 +6,11 @@ import socket
 import subprocess
 import sys
 
+import httpx
 import pytest
 from ports import reserved_port
 from test_client import intake
 
-from workpulling._httpx import httpx
 from workpulling._server import server_config
 
 PROGRAM = """

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import urllib.request
 
 import pytest
 from test_client import intake
@@ -131,6 +132,16 @@ def test_a_job_has_its_own_sentry_scope(kind):
     event = events[0]
     assert (event["transaction"], event["tags"], event.get("user")) == ("clean_up", {"model": "large"}, None)
     assert [crumb["message"] for crumb in event["breadcrumbs"]["values"]] == ["[job a] exporting b''"]
+
+
+def test_sentry_adds_nothing_to_a_request_and_records_none():
+    with sentry_sdk.isolation_scope() as scope, intake() as server:
+        scope.set_client(sentry_sdk.Client(auto_enabling_integrations=False))
+        scope.clear_breadcrumbs()
+        Client("f", url=server.url).submit(1)
+        assert not scope._breadcrumbs
+        urllib.request.build_opener(urllib.request.ProxyHandler({})).open(server.url).close()
+    assert ["baggage" in headers for headers in server.requests] == [False, True]
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -11,12 +11,12 @@ import tempfile
 import time
 from pathlib import Path
 
+import httpx
 import process_shop
 import pytest
 from test_run import BINARY, TIMEOUT
 
 from workpulling import Client, JobCancelled, JobFailed, NotFinished
-from workpulling._httpx import httpx
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="processes need Linux")
 

@@ -1,7 +1,6 @@
 """Tasks without a server. test_run.py submits them to a real run."""
 
 import json
-import os
 from pathlib import Path
 
 import pytest
@@ -39,20 +38,6 @@ def test_a_producer_that_does_not_know_an_option_needs_an_upgrade():
     refusal = (400, {}, json.dumps({"detail": "the option workpulling-type is unknown; the options are …"}))
     with intake(refusal) as server, pytest.raises(workpulling.InvalidRequest, match="upgrade the flow"):
         App("shop", url=server.url).task(lambda: 1, name="one").submit()
-
-
-def test_a_forked_child_makes_its_own_connection():
-    with intake() as server:
-        task = App("shop", url=server.url).task(lambda: 1, name="one")
-        task.submit()
-        inherited = list(task._app.client._connection._transports)
-        if not (child := os.fork()):
-            try:
-                task.submit()
-                os._exit(task._app.client._connection._transports[0] in inherited)
-            finally:
-                os._exit(2)
-        assert (os.waitpid(child, 0)[1], task.submit().id, len(server.requests)) == (0, "a", 3)
 
 
 def test_what_cannot_be_a_task_is_refused():

@@ -5,11 +5,11 @@ import random
 import sys
 from typing import Any
 
+import httpx
 import pydantic
 import pytest
 
 from workpulling import Cancelled, Delay, Job, Reject, _codec, batched_worker, worker
-from workpulling._httpx import httpx
 from workpulling.testing import arun_job, run_job
 
 JOB = {"ce-workpullingmessageid": "a", "workpulling-job-url": "http://sidecar.invalid"}

@@ -9,8 +9,9 @@ from typing import Any
 from urllib.parse import quote
 
 from . import _codec
-from ._connection import Request, Response, Steps
+from ._connection import Steps
 from ._errors import RETRIED_STATUSES, InvalidRequest, WorkpullingError, error_of
+from ._http import Request, Response
 from ._job import DEFAULT_TYPE
 from ._operations import Flow, JobOptions, checked_text, option_headers
 from ._task_codec import TaskCodec

@@ -1,6 +1,5 @@
 """Finds a flow's intake, and carries requests to it with the current token and CA."""
 
-import abc
 import asyncio
 import base64
 import contextlib
@@ -11,16 +10,13 @@ import re
 import ssl
 import threading
 import time
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator
 from pathlib import Path
 from socket import gaierror
-from typing import Generic, NamedTuple, Protocol, TypeAlias, TypedDict, TypeVar
+from typing import NamedTuple, Protocol, TypedDict, TypeVar
 
-from ._async_transport import AsyncTransport
 from ._errors import ConfigurationError, InvalidRequest
-from ._httpx import httpx
-from ._plain_transport import PlainTransport
-from ._response import ParsedResponse
+from ._http import ConnectionPool, NotConnected, Request, Response
 
 TOKEN_FILE = Path("/var/run/secrets/workpulling.dev/token")
 CA_FILE = Path("/etc/workpulling/ca/ca.crt")
@@ -32,6 +28,8 @@ _MAX_SOCKET_PATH = 100
 # Each request needs a connection. Thousands of handshakes at once would overload the client and the producer.
 MAX_LONG_POLLS = 100
 _MAX_OTHER_REQUESTS = 32
+# http.client would send a line break that a space follows, and its errors would quote the token.
+_HEADER_VALUE = re.compile(r"(?![ \t])[^\0\n\v\f\r\ud800-\udfff]*(?<![ \t])")
 _CONNECT_ADVICE = "`workpulling connect` gives a pod its token and CA"
 
 
@@ -113,42 +111,14 @@ def _read(path: Path) -> str:
         raise ConfigurationError(f"{path} cannot be read: {error}") from None
 
 
-class Request(NamedTuple):
-    """A request for a path below /v1/flows/<flow>/. timeout limits the wait for its answer."""
-
-    method: str
-    path: str
-    headers: Mapping[str, str] = {}
-    body: bytes = b""
-    timeout: float = 45  # the intake answers 503 after 30 s without its queue
-    long: bool = False
-    """It is a long poll, which must not keep other requests waiting."""
-    deadline: float | None = None
-    """The time.monotonic() at which the caller stops waiting, whatever the request is doing."""
-    options: Mapping[str, object] = {}
-    """The options of a submission as its caller gave them, which a test records."""
-    repeats: bool = False
-    """It submits a single job, so a few seconds of silence suffice to repeat it once on a new connection."""
-    reconnect: bool = False
-    """It needs a new connection."""
-
-
-class SilentConnection(ConnectionError):
-    """A request had a connection, on which nothing moved for its timeout."""
-
-
-class NotConnected(ConnectionError):
-    """A request had no connection, so nothing was sent."""
-
-
 class Interceptor(Protocol):
     """Answers requests in place of the flows, during a test."""
 
     all_clients: bool
     """It also answers clients that were given an address."""
 
-    def send(self, flow: str, request: Request) -> httpx.Response: ...
-    async def asend(self, flow: str, request: Request) -> httpx.Response: ...
+    def send(self, flow: str, request: Request) -> Response: ...
+    async def asend(self, flow: str, request: Request) -> Response: ...
 
 
 # The list is for the whole process, because the threads of an app under test inherit no context variable.
@@ -157,18 +127,15 @@ interceptor_of_job: contextvars.ContextVar[Interceptor] = contextvars.ContextVar
 
 
 T = TypeVar("T")
-Response: TypeAlias = ParsedResponse | httpx.Response
 Steps = Generator[Request | float, Response, T]
 """An operation without I/O, so that the plain and the async client share it.
 
 It yields a request or the seconds to sleep. It is sent the response, or thrown ConnectionError.
 """
 
-Transport = TypeVar("Transport", PlainTransport, AsyncTransport)
 
-
-class _Connection(abc.ABC, Generic[Transport]):
-    """A pool of transports, each of which carries one request at a time."""
+class _Connection:
+    """What the plain and the async connection to a flow share."""
 
     def __init__(self, flow: str, location: Location) -> None:
         if unknown := location.keys() - Location.__annotations__.keys():
@@ -177,18 +144,8 @@ class _Connection(abc.ABC, Generic[Transport]):
         self._location = location
         self._address: Address | None = None  # found at the first request, so that importing a module cannot fail
         self._lock = threading.RLock()
-        self._transports: list[Transport] = []
-        self._idle: list[Transport] = []  # those with the current CA that carry no request
-        self._owner: object = None
-        self._tls: ssl.SSLContext | None = None
+        self._pool: ConnectionPool | None = None
         self._tls_inputs: tuple[str | None, type] | None = None
-
-    def _claim(self, owner: object) -> None:
-        """owner is the process or event loop that can use the connections."""
-        with self._lock:
-            if owner != self._owner:
-                self._transports, self._idle, self._owner = [], [], owner
-                self._reset_limit()
 
     def _interceptor(self) -> Interceptor | None:
         if not (latest := interceptors[-1:]):
@@ -197,80 +154,47 @@ class _Connection(abc.ABC, Generic[Transport]):
         has_address = self._location.get("url") or self._location.get("socket") or os.environ.get(_SOCKET_VARIABLE)
         return interceptor if interceptor.all_clients or not has_address else None
 
-    @contextlib.contextmanager
-    def _prepared(self, request: Request, owner: object) -> Iterator[tuple[Transport, dict[str, str]]]:
-        """Lends a transport of that owner, with the headers to send."""
+    def _prepare(self, request: Request) -> tuple[ConnectionPool, Request]:
+        """Returns the pool that trusts the current CA, and the request with the current token."""
         address = self._address = self._address or locate(self._flow, self._location)
-        headers = dict(request.headers)
         if address.token_file is not None:
-            headers["Authorization"] = "Bearer " + _read(address.token_file)
+            authorization = "Bearer " + _read(address.token_file)
+            request = request._replace(headers={**request.headers, "Authorization": authorization})
+        if not all(map(_HEADER_VALUE.fullmatch, request.headers.values())):
+            raise InvalidRequest("an option or the token holds characters that a header cannot carry")
         ca = _read(address.ca_file) if address.ca_file else None
+        # gevent replaces the class, as in Gunicorn's workers. An earlier context cannot wrap its sockets.
+        tls_inputs = (ca, ssl.SSLContext)
         with self._lock:
-            self._claim(owner)  # again, because the loop of another thread may have used the client meanwhile
-            # gevent replaces the class, as in Gunicorn's workers. An earlier context cannot wrap its sockets.
-            tls_inputs = (ca, ssl.SSLContext)
-            if self._tls is None or tls_inputs != self._tls_inputs:
-                self._tls, self._tls_inputs, self._idle = _tls(address, ca), tls_inputs, []
-            idle = self._idle
-            if not idle:
-                idle.append(self._new_transport(address, self._tls))
-                self._transports.append(idle[-1])
-            transport = idle.pop()
-        try:
-            if request.reconnect:
-                transport.close()
-            yield transport, headers
-        except httpx.ReadTimeout:
-            # The idle connections probably lead to the same silent node, and would each delay a call.
-            with self._lock:
-                for other in idle:
-                    other.close()
-            raise
-        finally:
-            idle.append(transport)
+            if self._pool is None or tls_inputs != self._tls_inputs:
+                self._close_pool()
+                self._pool = ConnectionPool(f"{address.url}/v1/flows/{self._flow}", address.socket, _tls(address, ca))
+                self._tls_inputs = tls_inputs
+            return self._pool, request
 
-    def _path(self, request: Request) -> str:
-        return f"/v1/flows/{self._flow}/{request.path}"
-
-    @abc.abstractmethod
-    def _new_transport(self, address: Address, tls: ssl.SSLContext) -> Transport: ...
-
-    @abc.abstractmethod
-    def _reset_limit(self) -> None: ...
-
-    def _failure(self, error: httpx.TransportError) -> Exception:
-        if isinstance(error, httpx.LocalProtocolError):  # its text could quote the token
-            return InvalidRequest("an option or the token holds characters that a header cannot carry")
+    def _explain(self, error: ConnectionError) -> ConnectionError:
+        """Returns an error of the same class that names the address and the remedy."""
         place = self._address and (self._address.socket or self._address.url)
-        cause: BaseException | None = error
-        while cause is not None and not isinstance(cause, gaierror | ConnectionRefusedError | FileNotFoundError):
-            cause = cause.__cause__ or cause.__context__
+        is_run = self._address is not None and self._address.socket not in (None, str(POD_SOCKET))
         advice = ""
-        if isinstance(cause, gaierror):
+        if isinstance(error.__cause__, gaierror):
             advice = "; check the flow's name and namespace"
-        elif cause and self._address and self._address.socket not in (None, str(POD_SOCKET)):
+        elif is_run and isinstance(error.__cause__, ConnectionRefusedError | FileNotFoundError):
             advice = "; start `workpulling run` if it has stopped"
-        kind: type[ConnectionError] = ConnectionError
-        if isinstance(error, httpx.ReadTimeout):
-            kind = SilentConnection
-        elif cause or isinstance(error, httpx.ConnectTimeout):
-            kind = NotConnected
-        return kind(f"no answer from {place}: {str(error) or type(error).__name__}{advice}")
+        return type(error)(f"no answer from {place}: {error}{advice}")
 
-    def _close_all(self) -> None:
-        with self._lock:
-            transports, self._transports, self._idle = self._transports, [], []
-        for transport in transports:
-            transport.close()
+    def _close_pool(self) -> None:
+        if self._pool is not None:
+            self._pool.close()
 
 
 def _until(deadline: float | None) -> float | None:
     return None if deadline is None else max(deadline - time.monotonic(), 0.001)
 
 
-def _tls(address: Address, ca: str | None) -> ssl.SSLContext:
+def _tls(address: Address, ca: str | None) -> ssl.SSLContext | None:
     if not address.url.startswith("https://"):
-        return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # saves loading the system's certificates
+        return None
     try:
         if ca == "":  # which would mean the system's certificates
             raise ValueError("the file is empty")
@@ -279,15 +203,10 @@ def _tls(address: Address, ca: str | None) -> ssl.SSLContext:
         raise ConfigurationError(f"{address.ca_file} holds no CA certificate: {error}") from None
 
 
-class Connection(_Connection[PlainTransport]):
-    def _new_transport(self, address: Address, tls: ssl.SSLContext) -> PlainTransport:
-        return PlainTransport(address.url, address.socket, tls)
-
-    def _reset_limit(self) -> None:
-        self._limit = threading.Semaphore(_MAX_OTHER_REQUESTS)
+class Connection(_Connection):
+    _pid: int | None = None
 
     def run(self, steps: Steps[T]) -> T:
-        self._claim(os.getpid())
         try:
             step = next(steps)
             while True:
@@ -300,8 +219,8 @@ class Connection(_Connection[PlainTransport]):
                     continue
                 try:
                     response = self._send(step)
-                except httpx.TransportError as error:
-                    step = steps.throw(self._failure(error))
+                except ConnectionError as error:
+                    step = steps.throw(self._explain(error))
                 else:
                     step = steps.send(response)
         except StopIteration as stop:
@@ -311,29 +230,32 @@ class Connection(_Connection[PlainTransport]):
             steps.close()
 
     def _send(self, step: Request) -> Response:
-        limit = None if step.long else self._limit
+        limit = None if step.long else self._limit_of_process()
         if limit and not limit.acquire(timeout=_until(step.deadline)):
-            raise httpx.PoolTimeout("timed out")
+            raise NotConnected("timed out")
         try:
-            with self._prepared(step, os.getpid()) as (transport, headers):
-                return transport.send(step.method, self._path(step), headers, step.body, step.timeout, step.deadline)
+            pool, request = self._prepare(step)
+            return pool.send(request)
         finally:
             if limit:
                 limit.release()
 
+    def _limit_of_process(self) -> threading.Semaphore:
+        """A forked child does not wait for its parent's requests."""
+        with self._lock:
+            if self._pid != os.getpid():
+                self._limit = threading.Semaphore(_MAX_OTHER_REQUESTS)
+                self._pid = os.getpid()
+            return self._limit
+
     def close(self) -> None:
-        self._close_all()
+        self._close_pool()
 
 
-class AsyncConnection(_Connection[AsyncTransport]):
-    def _new_transport(self, address: Address, tls: ssl.SSLContext) -> AsyncTransport:
-        return AsyncTransport(address.url, address.socket, tls)
-
-    def _reset_limit(self) -> None:
-        self._limit = asyncio.Semaphore(_MAX_OTHER_REQUESTS)
+class AsyncConnection(_Connection):
+    _loop: asyncio.AbstractEventLoop | None = None
 
     async def run(self, steps: Steps[T]) -> T:
-        self._claim(asyncio.get_running_loop())
         try:
             step = next(steps)
             while True:
@@ -346,8 +268,8 @@ class AsyncConnection(_Connection[AsyncTransport]):
                     continue
                 try:
                     response = await self._send(step)
-                except httpx.TransportError as error:
-                    step = steps.throw(self._failure(error))
+                except ConnectionError as error:
+                    step = steps.throw(self._explain(error))
                 else:
                     step = steps.send(response)
         except StopIteration as stop:
@@ -357,22 +279,27 @@ class AsyncConnection(_Connection[AsyncTransport]):
             steps.close()
 
     async def _send(self, step: Request) -> Response:
-        limit = None if step.long else self._limit
+        limit = None if step.long else self._limit_of_loop()
         if limit:
             try:
                 async with asyncio.timeout(_until(step.deadline) if limit.locked() else None):
                     await limit.acquire()
             except TimeoutError:
-                raise httpx.PoolTimeout("timed out") from None
+                raise NotConnected("timed out") from None
         try:
-            with self._prepared(step, asyncio.get_running_loop()) as (transport, headers):
-                path = self._path(step)
-                return await transport.send(step.method, path, headers, step.body, step.timeout, step.deadline)
+            pool, request = self._prepare(step)
+            return await pool.asend(request)
         finally:
             if limit:
                 limit.release()
 
+    def _limit_of_loop(self) -> asyncio.Semaphore:
+        """A semaphore serves only one event loop."""
+        with self._lock:
+            if self._loop is not asyncio.get_running_loop():
+                self._limit = asyncio.Semaphore(_MAX_OTHER_REQUESTS)
+                self._loop = asyncio.get_running_loop()
+            return self._limit
+
     async def close(self) -> None:
-        self._claim(asyncio.get_running_loop())  # another loop's connections cannot be closed from this one
-        self._close_all()
-        await asyncio.sleep(0)  # lets the loop close the sockets
+        self._close_pool()

@@ -14,8 +14,9 @@ from urllib.parse import quote
 
 from ._bulk import CHUNK_JOBS, BulkSubmission, Entry
 from ._codec import JSON
-from ._connection import Request, Response, Steps
+from ._connection import Steps
 from ._errors import Delay, InvalidRequest, Reject, Unavailable, WorkpullingError
+from ._http import Request, Response
 from ._job import Job, running
 from ._operations import Flow, JobOptions, checked_text, close_request, option_headers
 from ._task_codec import TaskCodec

@@ -11,13 +11,13 @@ import threading
 from collections.abc import Callable, Iterator
 
 from ._django import close_django_connections
+from ._http import REQUEST_THREAD, ConnectionPool
 from ._job import log
-from ._plain_transport import PlainTransport
 from ._process import finish_imports
 
 _REMEDY = "move that code from import time to the startup hook, or leave out preload=True"
 _SQLITE_HEADER = b"SQLite format 3\0"
-_THREADS_THAT_RESTART = ("sentry", "Otel")
+_THREADS_THAT_RESTART = ("sentry", "Otel", REQUEST_THREAD)
 _TELEMETRY_PROVIDERS = {
     "opentelemetry.trace": "get_tracer_provider",
     "opentelemetry.metrics": "get_meter_provider",
@@ -38,7 +38,7 @@ def prepare_to_fork(preload: bool) -> None:
 def _refuse_open_connections() -> None:
     gc.collect()  # closes those that nothing uses
     for held in gc.get_objects():
-        if issubclass(type(held), PlainTransport):  # the SDK's clients connect again
+        if issubclass(type(held), ConnectionPool):  # the SDK's clients connect again
             held.close()
     if connections := sorted({*_connected_sockets(), *_sqlite_databases()}):
         sys.exit(

@@ -15,7 +15,6 @@ from urllib.parse import unquote
 
 from ._codec import JSON, decode_result, to_json
 from ._errors import Cancelled
-from ._httpx import httpx
 from ._job_log import JobLog
 from ._sidecar import ask_sidecar
 from ._values import encode_checkpoint
@@ -213,15 +212,15 @@ class Job:
             return None
         try:
             response = ask_sidecar(method, f"{self.headers['workpulling-job-url']}/{route}", body)
-        except httpx.HTTPError as error:
+        except ConnectionError as error:
             failure = repr(error)
         else:
             if response.is_success:
-                return bytes(response.content)  # untyped in an app that has only httpx
+                return response.content
             if response.status_code == _GONE:
                 self._cancel()
                 return None
-            failure = response.text.strip()
+            failure = response.content.decode(errors="replace").strip()
         if not self._ended:
             outer = running.set(self)  # a report's own thread belongs to no job
             log.warning("job %r: %s /%s failed: %s", self.id, method, route.partition("?")[0], failure)

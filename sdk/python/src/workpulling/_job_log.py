@@ -11,7 +11,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from ._httpx import httpx
 from ._sidecar import ask_sidecar
 
 Write = Callable[[str], object]
@@ -125,11 +124,11 @@ class JobLog:
         offset, data = self._unacknowledged()
         if not data:
             return
-        with contextlib.suppress(httpx.HTTPError):
+        with contextlib.suppress(ConnectionError):
             response = ask_sidecar("POST", f"{self.job_url}/log?offset={offset}", data, _SEND_TIMEOUT)
             if response.is_success:
                 self._acknowledged = offset + len(data)
-            elif response.is_client_error:  # the attempt has ended
+            elif response.status_code // 100 == 4:  # the attempt has ended
                 _sender.logs.discard(self)
 
     def close(self) -> None:

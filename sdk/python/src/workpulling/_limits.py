@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ._codec import JSON, decode_result, to_json
 from ._errors import Cancelled, Delay
 from ._job import Job, log
-from ._sidecar import SidecarConnections
+from ._sidecar import aask_sidecar
 
 Duration = float | datetime.timedelta
 
@@ -53,7 +53,6 @@ class LimitSender:
 
     def __init__(self) -> None:
         self._warned_tasks: set[str] = set()
-        self._connections = SidecarConnections()
 
     async def declare(self, limits: Limits, job: Job) -> None:
         """Returns once the sidecar has the limits. Raises Cancelled if the attempt is over, and else Delay."""
@@ -65,17 +64,17 @@ class LimitSender:
 
     async def _send(self, url: str, limits: Limits, job: Job) -> None:
         try:
-            status, body = await self._connections.send("PUT", url, limits.declaration)
-        except OSError as error:
+            status, body, _ = await aask_sidecar("PUT", url, limits.declaration)
+        except ConnectionError as error:
             # Without its limits, a task that allows one attempt could be retried after a timeout or a crash.
             raise Delay(1, _FAILED.format(error)) from None
         match status:
             case 200:
                 answer = decode_result(body, JSON)
-                has_warning = isinstance(answer, dict) and answer.get("warning")
-                if has_warning and job.type not in self._warned_tasks:
+                warning = answer.get("warning") if isinstance(answer, dict) else None
+                if warning and job.type not in self._warned_tasks:
                     self._warned_tasks.add(job.type)
-                    log.warning("task %s: %s", job.type, answer["warning"])
+                    log.warning("task %s: %s", job.type, warning)
             case 410:
                 job._cancel()
                 raise Cancelled("the attempt ended before its task started")

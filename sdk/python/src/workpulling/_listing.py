@@ -5,8 +5,9 @@ import datetime
 from typing import Literal, TypedDict
 from urllib.parse import urlencode
 
-from ._connection import Request, Response, Steps
+from ._connection import Steps
 from ._errors import AccessDenied, Unavailable
+from ._http import Request, Response
 from ._operations import Flow, JobStatus, Phase, State
 
 

@@ -8,8 +8,9 @@ from collections.abc import Iterable, Mapping, Sized
 from typing import Any
 
 from ._bulk import CHUNK_JOBS, UNKNOWN, BulkSubmission, Entry
-from ._connection import Request, Steps
+from ._connection import Steps
 from ._errors import JobCancelled, JobFailed, NotFound, ResultUnavailable, WorkpullingError
+from ._http import Request
 from ._job import log
 from ._operations import PAGE_JOBS, Flow, JobOptions, decode_outcome, outcome_of
 from ._task_codec import TaskCodec

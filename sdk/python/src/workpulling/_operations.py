@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple, TypedDict
 from urllib.parse import quote
 
 from . import _codec
-from ._connection import MAX_LONG_POLLS, NotConnected, Request, Response, SilentConnection, Steps
+from ._connection import MAX_LONG_POLLS, Steps
 from ._errors import (
     RETRIED_STATUSES,
     InvalidRequest,
@@ -27,6 +27,7 @@ from ._errors import (
     WorkpullingError,
     error_of,
 )
+from ._http import NotConnected, Request, Response, SilentConnection
 from ._job import calling_job, log
 from ._warning import EndedJobLog, WarningLog
 

@@ -11,8 +11,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any, cast
 from urllib.parse import quote
 
-from ._connection import AsyncConnection, Connection, Request, Steps
+from ._connection import AsyncConnection, Connection, Steps
 from ._errors import ConfigurationError, InvalidRequest
+from ._http import Request
 from ._operations import Flow, JobOptions, checked_text, option_headers
 from ._submission import _new_id
 from ._tracing import trace_headers

@@ -1,94 +1,21 @@
 """The threads, child processes and event loop that handlers run on."""
 
 import asyncio
-import contextlib
 import contextvars
 import functools
-import heapq
 import importlib
 import inspect
 import os
-import queue
 import signal
-import threading
 import time
 import traceback
 from collections.abc import Awaitable, Callable
 
 from ._errors import Cancelled
 from ._job import log
-from ._sidecar import sidecar_transport
+from ._threads import Threads
 
-_Inbox = queue.SimpleQueue[tuple[Callable[[], object], asyncio.Future[object]] | None]
-
-
-class _Threads:
-    """Runs each function on the first free thread. Calls that do not overlap therefore share one thread,
-    which ThreadPoolExecutor does not promise and which SQLite connections and CUDA settings need.
-
-    The pool's spec.concurrency limits the jobs. A second limit here would make jobs time out while they wait.
-    """
-
-    def __init__(self) -> None:
-        self.reset()
-
-    def reset(self) -> None:
-        self._lock = threading.Lock()
-        self._free: list[tuple[int, _Inbox]] = []
-        self._count = 0
-
-    def start(self, function: Callable[[], object]) -> asyncio.Future[object]:
-        """function must not raise."""
-        with self._lock:
-            if self._free:
-                _, inbox = heapq.heappop(self._free)
-            else:
-                self._count, inbox = self._count + 1, _Inbox()
-                threading.Thread(target=self._serve, args=(self._count, inbox), name="workpulling", daemon=True).start()
-        future = asyncio.get_running_loop().create_future()
-        inbox.put((function, future))
-        return future
-
-    def lend(self, background: Callable[[], None]) -> None:
-        """Makes the calling thread the first one, until background has ended on another."""
-        rank, inbox = -threading.get_ident(), _Inbox()
-
-        def run() -> None:
-            try:
-                background()
-            finally:
-                inbox.put(None)
-
-        with self._lock:
-            heapq.heappush(self._free, (rank, inbox))
-        threading.Thread(target=run, name="workpulling-server", daemon=True).start()
-        self._serve(rank, inbox)
-        with self._lock:
-            self._free = sorted(entry for entry in self._free if entry[1] is not inbox)
-
-    def _serve(self, rank: int, inbox: _Inbox) -> None:
-        while True:
-            try:
-                # Only the main thread runs signal handlers, and a signal does not always end its wait.
-                task = inbox.get(timeout=0.2 if rank < 0 else None)
-            except queue.Empty:
-                continue
-            if task is None:
-                return
-            value, future = task[0](), task[1]
-            with self._lock:
-                heapq.heappush(self._free, (rank, inbox))
-            with contextlib.suppress(RuntimeError):  # the loop has ended
-                future.get_loop().call_soon_threadsafe(_resolve, future, value)
-            del task, value, future  # an idle thread must not keep a payload or a result in memory
-
-
-def _resolve(future: asyncio.Future[object], value: object) -> None:
-    if not future.done():
-        future.set_result(value)
-
-
-threads = _Threads()
+threads = Threads("workpulling")
 
 PlainRunner = Callable[[Callable[[], object]], Awaitable[object]]
 runner_of_test: contextvars.ContextVar[PlainRunner | None] = contextvars.ContextVar("workpulling.runner", default=None)
@@ -123,7 +50,6 @@ def finish_imports() -> None:
 
     A child that a handler forks during an import would wait for that module's lock without end.
     """
-    sidecar_transport()
     for name in ("ast", "concurrent.futures.thread", "encodings.idna", "encodings.utf_8_sig", "unicodedata"):
         importlib.import_module(name)
     traceback.format_stack(limit=1)
@@ -136,7 +62,6 @@ def restore_signals_in_children() -> None:
         return
 
     def in_child() -> None:
-        threads.reset()
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         signal.signal(signal.SIGINT, signal.default_int_handler)
         unblock()

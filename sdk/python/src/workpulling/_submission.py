@@ -8,8 +8,9 @@ from typing import Any, NamedTuple, Unpack
 from urllib.parse import quote, unquote
 
 from . import _codec
-from ._connection import Request, Steps
+from ._connection import Steps
 from ._errors import AccessDenied, IdReused, InvalidRequest, NotFound
+from ._http import Request
 from ._job import DEFAULT_TYPE, calling_job
 from ._operations import Flow, JobOptions, checked_text, job_path, option_headers
 from ._tracing import trace_headers

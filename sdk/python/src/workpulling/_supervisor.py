@@ -10,7 +10,7 @@ import contextlib
 import dataclasses
 import faulthandler
 import functools
-import http.client
+import http
 import io
 import json
 import math
@@ -22,13 +22,13 @@ import sys
 import threading
 import time
 from typing import NoReturn
-from urllib.parse import urlsplit
 
 from . import _guard, _interpreter
 from ._answer import Answer, answer_unless_job
 from ._child import LAST_ANSWER, REACHED_RUN, JobService, run_child
 from ._crash_log import FaultPipe, SharedTail, summary_of_fault, tail_memory
 from ._forking import flush_output, prepare_to_fork
+from ._http import ConnectionPool, Request, Response
 from ._job import Job
 from ._job_log import log_header
 from ._logs import log_to_stderr
@@ -51,7 +51,7 @@ _RUNS_AGAIN = (
 
 
 @dataclasses.dataclass(eq=False)
-class _Request:
+class _Delivery:
     sidecar: Stream
     message: Message
     arrived: float
@@ -60,8 +60,8 @@ class _Request:
     def restart_timeout(self) -> bool:
         """Tells the sidecar that the job has not begun, and returns whether it is still to run here."""
         self.timeout_began = time.monotonic()
-        with contextlib.suppress(OSError, ValueError, http.client.HTTPException):
-            status, body = _post(self, "progress", b'{"waiting": true}')
+        with contextlib.suppress(ConnectionError, ValueError):
+            status, body, _ = _post(self, "progress", b'{"waiting": true}')
             return status == http.HTTPStatus.OK and not json.loads(body)["cancelled"]
         return False
 
@@ -78,7 +78,7 @@ class _Child:
     kill_at: float
     started: bool = False
     stopping: bool = False
-    request: _Request | None = None
+    request: _Delivery | None = None
     sent_tail: tuple[int, bytes] | None = None
 
     @property
@@ -103,7 +103,7 @@ class Supervisor:
         self._selector = selectors.PollSelector()  # an epoll instance would be shared with the children
         self._signals, self._signal_writer = socket.socketpair()
         self._children: dict[int, _Child] = {}
-        self._waiting = collections.deque[_Request]()
+        self._waiting = collections.deque[_Delivery]()
         self._next_check = self._next_fork = 0.0
         self._backoff = 1
         self._wanted = 1  # the most jobs that there have been at once
@@ -174,7 +174,7 @@ class Supervisor:
             peer.send(encode(answer))
         else:
             now = time.monotonic()
-            self._waiting.append(_Request(peer, message, arrived=now, timeout_began=now))
+            self._waiting.append(_Delivery(peer, message, arrived=now, timeout_began=now))
 
     def _hold_waiting(self, now: float) -> None:
         """Keeps the jobs while a child is on its way. Otherwise another worker may be able to run them sooner."""
@@ -335,11 +335,11 @@ def _last_log(child: _Child, job: Job, fault: str) -> list[tuple[bytes, bytes]]:
     return [(b"workpulling-log", header)] if header and job._log.limit else []
 
 
-def _send_tail(child: _Child, request: _Request) -> None:
+def _send_tail(child: _Child, request: _Delivery) -> None:
     """A task that holds the GIL keeps its process from sending, and after its timeout the sidecar takes no log."""
     offset, tail = child.tail.read()
     if tail and (offset, tail) != child.sent_tail:
-        with contextlib.suppress(OSError, ValueError, http.client.HTTPException):  # the next check sends it again
+        with contextlib.suppress(ConnectionError):  # the next check sends it again
             _post(request, f"log?offset={offset}", tail)
             child.sent_tail = (offset, tail)
 
@@ -357,13 +357,13 @@ def _describe_exit(code: int) -> str:
     return f"was ended by {name}" + (", perhaps for lack of memory" if name == "SIGKILL" else "")
 
 
-def _grace_if_over(request: _Request) -> float | None:
+def _grace_if_over(request: _Delivery) -> float | None:
     """Returns the seconds that the task has for its cleanup, or None while its attempt goes on."""
     if request.sidecar.closed:
         return _TIMEOUT_GRACE
-    with contextlib.suppress(OSError, ValueError, http.client.HTTPException):  # the next check asks again
+    with contextlib.suppress(ConnectionError, ValueError):  # the next check asks again
         # Not /cancellation: that returns a drain notice only once, and the task needs it.
-        status, body = _post(request, "progress", b"{}")
+        status, body, _ = _post(request, "progress", b"{}")
         if status == http.HTTPStatus.GONE:
             return _TIMEOUT_GRACE
         if json.loads(body).get("cancelled"):
@@ -371,9 +371,7 @@ def _grace_if_over(request: _Request) -> float | None:
     return None
 
 
-def _post(request: _Request, route: str, body: bytes) -> tuple[int, bytes]:
-    url = urlsplit(request.message.headers["workpulling-job-url"])
-    with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=1)) as connection:
-        connection.request("POST", f"{url.path}/{route}", body)
-        response = connection.getresponse()
-        return response.status, response.read()
+def _post(request: _Delivery, route: str, body: bytes) -> Response:
+    """Keeps no connection, because later children would inherit it."""
+    with contextlib.closing(ConnectionPool(request.message.headers["workpulling-job-url"])) as pool:
+        return pool.send(Request("POST", route, body=body, timeout=1))

@@ -13,9 +13,8 @@ from urllib.parse import parse_qsl, unquote
 
 from . import _codec
 from ._answer import Answer, summary
-from ._connection import Request
 from ._fan_out import FINAL_STEP_PREFIX
-from ._httpx import httpx
+from ._http import Request, Response
 from ._job import DEFAULT_TYPE
 from ._operations import Phase, State
 
@@ -99,7 +98,7 @@ class MemoryIntake:
         """Returns the job whose end the request waits for."""
         return self._jobs.get(_parts(request)[1]) if request.long else None
 
-    def answer(self, request: Request) -> httpx.Response:
+    def answer(self, request: Request) -> Response:
         query = dict(parse_qsl(request.path.partition("?")[2]))
         with self._lock:
             match request.method, *_parts(request):
@@ -136,20 +135,20 @@ class MemoryIntake:
         self._batches.setdefault(name, {})
         self._closed.add(name)
 
-    def _batch(self, name: str) -> httpx.Response:
+    def _batch(self, name: str) -> Response:
         members = self._batches[name].values()
         counts = collections.Counter(_COUNT_OF_STATE.get(job.state, job.state) for job in members)
         state = "closed" if name in self._closed else "open"
         return _ok({"id": name, "state": state, "total": len(members), "counts": {"confirmed": 0, **counts}})
 
-    def _submit(self, request: Request) -> httpx.Response:
+    def _submit(self, request: Request) -> Response:
         headers = request.headers
         options = {name: value for name, value in request.options.items() if value is not None}
 
-        def store(id: str, type: str, body: bytes, content_type: str) -> httpx.Response:
+        def store(id: str, type: str, body: bytes, content_type: str) -> Response:
             return self._store(StoredJob(self._flow, id, type, body, content_type, options, headers))
 
-        def store_event(id: str, event: Mapping[str, str]) -> httpx.Response:
+        def store_event(id: str, event: Mapping[str, str]) -> Response:
             return store(id, event["type"], base64.b64decode(event["data_base64"]), event["datacontenttype"])
 
         if named := headers.get("Workpulling-Replace-Job"):
@@ -171,7 +170,7 @@ class MemoryIntake:
             answers.append(answer.json() if answer.is_success else refusal)
         return _ok(answers)
 
-    def _store(self, job: StoredJob) -> httpx.Response:
+    def _store(self, job: StoredJob) -> Response:
         if "unique" in job.options:
             for other in self._jobs.values():
                 is_untried = other.waits and other.answer is None
@@ -215,27 +214,27 @@ def _matches(job: StoredJob, query: Mapping[str, str]) -> bool:
     return all(query[name] in values for name, values in accepted.items() if name in query)
 
 
-def _repeat(earlier: StoredJob) -> httpx.Response:
+def _repeat(earlier: StoredJob) -> Response:
     return _ok({"id": earlier.id, "new": False, "state": earlier.state})
 
 
-def _cancel(job: StoredJob) -> httpx.Response:
+def _cancel(job: StoredJob) -> Response:
     if job.state not in ("stored", "cancelled"):
         return _problem(409, "already-finished", f"the job {job.id} has finished")
     job.state = "cancelled"
     return _ok({})
 
 
-def _result(job: StoredJob) -> httpx.Response:
+def _result(job: StoredJob) -> Response:
     if job.state != "confirmed" or job.answer is None:
         detail = f"the job {job.id} is {job.state}: {job.status().get('reason', '')}".removesuffix(": ")
         return _problem(409, "not-finished" if job.state == "stored" else job.state, detail)
     if job.answer.error:
         return _problem(410, "result-omitted", str(job.answer.error))
-    return httpx.Response(200, content=job.answer.body, headers={"content-type": job.answer.content_type})
+    return Response(200, job.answer.body, {"content-type": job.answer.content_type})
 
 
-def _results(jobs: list[StoredJob], after: int, limit: int) -> httpx.Response:
+def _results(jobs: list[StoredJob], after: int, limit: int) -> Response:
     items = []
     for job in jobs[after : after + limit]:
         items.append(job.status())
@@ -245,9 +244,9 @@ def _results(jobs: list[StoredJob], after: int, limit: int) -> httpx.Response:
     return _ok({"items": items, "next": after + limit if after + limit < len(jobs) else None, "total": len(jobs)})
 
 
-def _ok(value: object) -> httpx.Response:
-    return httpx.Response(200, content=_codec.to_json(value))
+def _ok(value: object) -> Response:
+    return Response(200, _codec.to_json(value))
 
 
-def _problem(status: int, name: str, detail: str) -> httpx.Response:
-    return httpx.Response(status, content=_codec.to_json({"type": name, "detail": detail}))
+def _problem(status: int, name: str, detail: str) -> Response:
+    return Response(status, _codec.to_json({"type": name, "detail": detail}))

@@ -12,9 +12,9 @@ from urllib.parse import quote
 
 from . import _codec
 from ._answer import Answer
-from ._connection import Request, interceptor_of_job, interceptors
+from ._connection import interceptor_of_job, interceptors
 from ._errors import ConfigurationError, NotFinished, UnknownTask
-from ._httpx import httpx
+from ._http import Request, Response
 from ._job import DEFAULT_TYPE, Job
 from ._process import PlainRunner, runner_of_test
 from ._scopes import current_flask_app
@@ -220,10 +220,10 @@ class _Session:
         finally:
             interceptors.remove(self)
 
-    def send(self, flow: str, request: Request) -> httpx.Response:
+    def send(self, flow: str, request: Request) -> Response:
         return run_to_end(self.asend(flow, request, on_this_thread))
 
-    async def asend(self, flow: str, request: Request, runner: PlainRunner | None = None) -> httpx.Response:
+    async def asend(self, flow: str, request: Request, runner: PlainRunner | None = None) -> Response:
         runner = runner or runner_of_test.get() or on_thread_of_async_test
         intake = self._intakes.setdefault(flow, MemoryIntake(flow, self._record))
         if awaited := intake.awaited(request):

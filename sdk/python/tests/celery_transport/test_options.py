@@ -18,7 +18,7 @@ from celery.exceptions import ImproperlyConfigured  # noqa: E402
 from test_celery import BINARY, TIMEOUT, eventually, long  # noqa: E402
 
 from workpulling import Client  # noqa: E402
-from workpulling._connection import Request, SilentConnection  # noqa: E402
+from workpulling._http import Request, SilentConnection  # noqa: E402
 from workpulling._operations import Flow  # noqa: E402
 from workpulling.celery._fairness import warn_unless_keyed  # noqa: E402
 from workpulling.celery._flows import _store  # noqa: E402

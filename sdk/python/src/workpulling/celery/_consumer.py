@@ -17,7 +17,7 @@ from .._answer import summary
 from .._errors import Cancelled, Delay, Reject, UnknownTask
 from .._job import Job
 from .._logs import logging_to
-from .._sidecar import SidecarConnections
+from .._sidecar import aask_sidecar
 from .._worker import Route, _Service
 from ._fairness import warn_unless_keyed
 from ._flows import Flows, Message, start_of, warn_once
@@ -74,7 +74,6 @@ class JobConsumer(_Service):
         self._consumer = consumer
         self._flows = flows
         self._attempts: dict[str, _Attempt] = {}  # by delivery tag
-        self._sidecar = SidecarConnections()
         self._server: ServerThread | None = None
         self._stopping = False
         self._checked_flows: set[str] = set()
@@ -152,14 +151,14 @@ class JobConsumer(_Service):
 
     async def _extend_timeout(self, job: Job) -> None:
         """Leaves the task's end to Celery's time limits, and makes scale-downs and rollouts wait for it."""
-        status, _ = await self._sidecar.send("POST", f"{job.headers['workpulling-job-url']}/progress", _EXTENSION)
-        if status != 200:
+        response = await aask_sidecar("POST", f"{job.headers['workpulling-job-url']}/progress", _EXTENSION)
+        if response.status_code != 200:
             raise Cancelled("the attempt has ended")
 
     async def _check_pool(self, job: Job) -> None:
-        status, body = await self._sidecar.send("GET", f"{job.headers['workpulling-job-url']}/pool", b"")
-        if status == 200:
-            pool = json.loads(body)
+        response = await aask_sidecar("GET", f"{job.headers['workpulling-job-url']}/pool", b"")
+        if response.status_code == 200:
+            pool = response.json()
             self.main_thread.call(self._warn_of_differences, pool["concurrency"], pool["flows"])
 
     async def _check_fairness(self, flow: str, job: Job) -> None:

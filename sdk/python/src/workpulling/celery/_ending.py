@@ -24,7 +24,6 @@ from kombu.exceptions import EncodeError, OperationalError
 from .._answer import summary
 from .._codec import to_json
 from .._django import _close_stale_connections, uses_django
-from .._httpx import httpx
 from .._job import log
 from .._job_log import JobLog
 from .._logs import logging_to, prepare_output, reporting
@@ -248,7 +247,7 @@ def _retry(run: _Run, call: Callable[[], Any]) -> Any:
 def _report(run: _Run, message: str) -> None:
     """Sets the job's progress message."""
     if run.job_url is not None:
-        with contextlib.suppress(httpx.HTTPError):
+        with contextlib.suppress(ConnectionError):
             ask_sidecar("POST", f"{run.job_url}/progress", to_json({"message": message}), _MAX_PAUSE_SECONDS)
 
 

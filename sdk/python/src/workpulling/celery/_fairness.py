@@ -5,8 +5,9 @@ import time
 from collections.abc import Mapping
 from typing import Any, cast
 
-from .._connection import Connection, Location, Request
+from .._connection import Connection, Location
 from .._errors import WorkpullingError
+from .._http import Request
 from .._job import log
 from .._operations import Flow, job_path
 

@@ -15,8 +15,9 @@ from kombu.utils import json
 
 from .._client import Client
 from .._codec import JSON
-from .._connection import Location, Request, Steps
+from .._connection import Location, Steps
 from .._errors import IdReused, NotFound, WorkpullingError
+from .._http import Request
 from .._job import log
 from .._listing import job_page
 from .._operations import REPEAT_SECONDS, Flow, JobStatus, option_headers
