@@ -104,6 +104,7 @@ def test_a_port_in_use_ends_the_process(kind):
         ("def startup(): os.write(1, b'\\n'); time.sleep(99)", True),
         ("async def startup(): os.write(1, b'\\n'); await asyncio.sleep(99)", True),
         ("async def startup(): os.write(1, b'\\n'); time.sleep(99)", True),
+        ("def startup():\n try: os.write(1, b'\\n'); time.sleep(99)\n except SystemExit: raise RuntimeError", True),
     ],
 )
 def test_the_process_ends_during_startup(kind, startup, signalled):

@@ -90,8 +90,9 @@ def serve(app: Callable[..., object], start: Callable[[], None], port: int, is_a
             threads.lend(server.run)
         if not server.started:
             sys.exit(1)  # Uvicorn has logged the cause
-    except SystemExit:
-        if server.signalled:  # Uvicorn takes an async hook that the signal has interrupted for a failure
+    except BaseException:
+        # Uvicorn takes the exit that a signal raises for a failed hook, and asyncio can turn it into a RuntimeError.
+        if server.signalled and not server.started:
             sys.exit(0)
         raise
     finally:
