@@ -1,34 +1,44 @@
-"""Fuzzes the HTTP parser of run(processes=True), with a fixed seed."""
+"""Fuzzes the connections of run(processes=True), with a fixed seed."""
 
 import random
 import selectors
 import socket
 
-from workpulling._answer import Answer
-from workpulling._stream import Stream, encode
+from workpulling._stream import FrameReader, RequestReader, Stream, encode_frame
 
 
-def received(data, rng):
+def received(reader, data, rng):
     """Returns the first message, if any, after data has arrived in random parts."""
     messages = []
     ours, theirs = socket.socketpair()
     with ours, theirs, selectors.SelectSelector() as selector:
-        stream = Stream(ours, selector, lambda _, message: messages.append(message.raw))
+        stream = Stream(ours, selector, reader, lambda _, message: messages.append(message))
         while data and not stream.closed and not messages:
             data = data[theirs.send(data[: rng.randint(1, 60)]) :]
             stream.receive()
     return messages
 
 
-def test_a_message_reads_the_same_in_any_parts_and_damage_raises_nothing():
-    rng = random.Random(1)
+def random_body(rng):
+    return bytes(rng.choices(b"\r\n:a", k=rng.randrange(40)))
+
+
+def test_a_request_reads_the_same_in_any_parts_and_damage_raises_nothing():
+    rng, reader = random.Random(1), RequestReader()
     for _ in range(1000):
-        message = encode(Answer(200, bytes(rng.choices(b"\r\n:a", k=rng.randrange(40)))))
-        assert received(message, rng) == [message]
-        damaged = bytearray(message)
+        body = random_body(rng)
+        request = b"POST / HTTP/1.1\r\nHost: \xe9\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+        assert received(reader, request, rng) == [("POST", {"host": "é", "content-length": str(len(body))}, body)]
+        damaged = bytearray(request)
         for _ in range(rng.randint(1, 4)):
             at = rng.randrange(len(damaged))
             damaged[at : at + rng.randrange(3)] = rng.choice([b"\r\n", b":", b"-", b"9" * 30, rng.randbytes(1)])
-        messages = received(damaged, rng)
-        assert messages == received(damaged, rng)
-        assert all(map(damaged.startswith, messages))
+        assert received(RequestReader(), damaged, rng) == received(RequestReader(), damaged, rng)
+
+
+def test_a_frame_reads_the_same_in_any_parts():
+    rng, reader = random.Random(1), FrameReader()
+    for _ in range(1000):
+        values = (random_body(rng), rng.choice([False, True]))
+        assert received(reader, encode_frame(*values), rng) == [values]
+        assert received(FrameReader(), encode_frame(*values)[:-1], rng) == []

@@ -226,10 +226,10 @@ def test_a_thread_of_a_job_cannot_wait_for_its_own_flow(shop):
 def test_probes_and_stray_requests_need_no_process(shop):
     address = ("127.0.0.1", shop.notes("ports")[0])
     with socket.create_connection(address) as stalled, httpx.Client(trust_env=False, timeout=TIMEOUT) as http:
-        stalled.sendall(b"POST / HTTP/1.1\r\nContent-Length: 9\r\n\r\npart")
-        for header in (b"no colon", b"Content-Length: -1", b"Content-Length: x", b"Transfer-Encoding: chunked"):
+        stalled.sendall(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\npart")
+        for header in (b"no colon", b"Content-Length: -1", b"Content-Length: x", b"Transfer-Encoding: gzip"):
             with socket.create_connection(address, TIMEOUT) as peer:
-                peer.sendall(b"POST / HTTP/1.1\r\n%s\r\n\r\n" % header)
+                peer.sendall(b"POST / HTTP/1.1\r\nHost: a\r\n%s\r\n\r\n" % header)
                 assert peer.recv(1) == b""
         url = "http://{}:{}/healthz".format(*address)
         answers = [http.get(url), http.post(url), http.post(url, headers={"forwarded": "for=proxy"})]

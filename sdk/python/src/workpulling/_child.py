@@ -3,6 +3,7 @@
 import asyncio
 import atexit
 import importlib
+import marshal
 import os
 import signal
 import socket
@@ -16,15 +17,13 @@ from ._forking import flush_reports
 from ._interpreter import Handover
 from ._job import Job, log, only_job, running
 from ._process import restore_signals_in_children, threads
-from ._stream import END_OF_HEAD, MAX_HEADER_BYTES, encode, parse_head
+from ._stream import FRAME_LENGTH, encode_answer, encode_frame
 
 try:
     _new_loop = importlib.import_module("uvloop").new_event_loop
 except ImportError:
     _new_loop = asyncio.new_event_loop
 
-LAST_ANSWER = "x-workpulling-process-exits"
-"""This header tells the supervisor to send no further job. The sidecar ignores it."""
 REACHED_RUN = b"run"
 """Is the tail of a child that has reached run, until its first job."""
 
@@ -91,16 +90,16 @@ class _Runner:
     async def _serve(self) -> None:
         await self._service._start()
         redirect_faults_from_stderr(self._fault_pipe)  # the startup hook may have enabled faulthandler
-        reader, writer = await asyncio.open_unix_connection(sock=self._supervisor, limit=2 * MAX_HEADER_BYTES)
+        reader, writer = await asyncio.open_unix_connection(sock=self._supervisor)
         writer.transport.set_write_buffer_limits(0)  # drain then waits for the last byte
-        writer.write(encode(Answer(204)))  # says that this child is ready
+        writer.write(encode_frame(b"", False))  # says that this child is ready
         while not self._exiting:
-            writer.write(encode(await self._run_job(reader)))
+            (length,) = FRAME_LENGTH.unpack(await reader.readexactly(FRAME_LENGTH.size))
+            writer.write(await self._run_job(*marshal.loads(await reader.readexactly(length))))
             await writer.drain()
 
-    async def _run_job(self, reader: asyncio.StreamReader) -> Answer:
-        headers, length = parse_head(await reader.readuntil(END_OF_HEAD))
-        body = await reader.readexactly(length)
+    async def _run_job(self, headers: dict[str, str], body: bytes) -> bytes:
+        """Returns the frame of the answer."""
         self._job = job = Job(headers)
         only_job[:] = [job]
         job._log.mirror = self._tail.write
@@ -108,12 +107,12 @@ class _Runner:
         if job._cancelled and answer.status == 500:  # the traceback shows where a task that timed out was waiting
             log.warning("job %r was stopped in attempt %d", job.id, job.attempt, exc_info=answer.error)
         # An interrupted task may have left locks, threads or subprocesses behind.
-        if job._cancelled or job._replaces_worker:
+        is_last = job._cancelled or job._replaces_worker
+        if is_last:
             self._exiting = True
-            kept = (field for field in answer.headers if field != REPLACE_WORKER)
-            answer = answer._replace(headers=(*kept, (LAST_ANSWER.encode(), b"true")))
+            answer = answer._replace(headers=tuple(field for field in answer.headers if field != REPLACE_WORKER))
         self._job = None
-        return answer
+        return encode_frame(encode_answer(answer), is_last)
 
     def _on_sigterm(self, *_: object) -> None:
         if self._exiting:

@@ -1,49 +1,115 @@
-"""The part of HTTP/1.1 that the sidecar, the supervisor and its children exchange: messages of a known length."""
+"""The supervisor's connections. The sidecar sends HTTP requests, and a child exchanges frames that need no parsing."""
 
+import marshal
 import selectors
 import socket
+import struct
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple, Protocol, TypeVar
+
+import h11
 
 from ._answer import Answer
 
-END_OF_HEAD = b"\r\n\r\n"
 # A job's attributes have up to 16 KiB, which the sidecar's percent-encoding can triple.
 MAX_HEADER_BYTES = 64 << 10
+FRAME_LENGTH = struct.Struct("Q")
+
+Message = TypeVar("Message", covariant=True)
 
 
-class Message(NamedTuple):
+class Reader(Protocol[Message]):
+    def feed(self, data: bytes) -> None: ...
+
+    def take(self) -> Message | None:
+        """Returns the next message if it is complete, or raises ValueError."""
+
+
+class SidecarRequest(NamedTuple):
+    method: str
     headers: dict[str, str]
-    raw: bytes
+    body: bytes
 
 
-def parse_head(head: bytes | bytearray) -> tuple[dict[str, str], int]:
-    """Returns the headers and the length of the body, or raises ValueError."""
-    fields = (line.split(":", 1) for line in head.decode("latin-1").split("\r\n")[1:] if line)
-    headers = {name.lower(): value.strip(" \t") for name, value in fields}
-    length = int(headers.get("content-length", 0))
-    if length < 0 or "transfer-encoding" in headers:
-        raise ValueError("the body has no known length")
-    return headers, length
+class RequestReader:
+    def __init__(self) -> None:
+        self._begin_request()
+
+    def _begin_request(self) -> None:
+        """A parser reads only one request, because the children write the answers."""
+        self._parser = h11.Connection(h11.SERVER, MAX_HEADER_BYTES)
+        self._method = ""
+        self._headers: dict[str, str] = {}
+        self._body = bytearray()
+
+    def feed(self, data: bytes) -> None:
+        self._parser.receive_data(data)
+
+    def take(self) -> SidecarRequest | None:
+        while True:
+            try:
+                event = self._parser.next_event()
+            except h11.ProtocolError as error:
+                raise ValueError(str(error)) from None
+            if isinstance(event, h11.Request):
+                self._method = event.method.decode()
+                self._headers = {name.decode(): value.decode("latin-1") for name, value in event.headers}
+            elif isinstance(event, h11.Data):
+                self._body += event.data
+            elif isinstance(event, h11.EndOfMessage):
+                request = SidecarRequest(self._method, self._headers, bytes(self._body))
+                self._begin_request()
+                return request
+            else:
+                return None
 
 
-def encode(answer: Answer) -> bytes:
+def encode_answer(answer: Answer) -> bytes:
     fields = [(b"content-type", answer.content_type.encode()), (b"content-length", b"%d" % len(answer.body))]
     head = b"".join(b"%s: %s\r\n" % field for field in (*fields, *answer.headers))
     return b"HTTP/1.1 %d \r\n%s\r\n%s" % (answer.status, head, answer.body)
+
+
+def encode_frame(*values: dict[str, str] | bytes | bool) -> bytes:
+    """A child gets a job's headers and body. It returns the encoded answer, and whether that is its last."""
+    data = marshal.dumps(values)
+    return FRAME_LENGTH.pack(len(data)) + data
+
+
+class FrameReader:
+    def __init__(self) -> None:
+        self._received = bytearray()
+
+    def feed(self, data: bytes) -> None:
+        self._received += data
+
+    def take(self) -> tuple[Any, ...] | None:
+        if len(self._received) < FRAME_LENGTH.size:
+            return None
+        (length,) = FRAME_LENGTH.unpack_from(self._received)
+        end = FRAME_LENGTH.size + length
+        if len(self._received) < end:
+            return None
+        values: tuple[Any, ...] = marshal.loads(self._received[FRAME_LENGTH.size : end])
+        del self._received[:end]
+        return values
 
 
 class Stream:
     """A connection that never blocks, so that a stuck peer cannot hold up the others. Any error closes it."""
 
     def __init__(
-        self, peer: socket.socket, selector: selectors.BaseSelector, on_message: Callable[["Stream", Message], None]
+        self,
+        peer: socket.socket,
+        selector: selectors.BaseSelector,
+        reader: Reader[Message],
+        on_message: Callable[["Stream", Message], None],
     ) -> None:
         self.closed = False
         self._socket = peer
         self._selector = selector
-        self._on_message = on_message
-        self._received = bytearray()
+        self._reader: Reader[Any] = reader
+        self._on_message: Callable[[Stream, Any], None] = on_message
         self._unsent = bytearray()
         peer.setblocking(False)
         selector.register(peer, selectors.EVENT_READ, self.receive)
@@ -65,31 +131,19 @@ class Stream:
 
     def receive(self) -> None:
         """Reads what has arrived, up to the end of a message. No peer sends a second one before it has a reply."""
+        message = None
         try:
-            while (message := self._take_message()) is None:
+            while message is None:
                 part = self._socket.recv(64 << 10)
                 if not part:
                     return self.close()
-                self._received += part
+                self._reader.feed(part)
+                message = self._reader.take()
         except BlockingIOError:
             return
         except (OSError, ValueError):
             return self.close()
         self._on_message(self, message)
-
-    def _take_message(self) -> Message | None:
-        head_size = self._received.find(END_OF_HEAD)
-        if head_size < 0:
-            if len(self._received) > MAX_HEADER_BYTES:
-                raise ValueError("the headers are too long")
-            return None
-        headers, length = parse_head(self._received[:head_size])
-        size = head_size + len(END_OF_HEAD) + length
-        if len(self._received) < size:
-            return None
-        message = Message(headers, bytes(self._received[:size]))
-        del self._received[:size]
-        return message
 
     def close(self) -> None:
         if not self.closed:

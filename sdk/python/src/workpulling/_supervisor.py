@@ -25,7 +25,7 @@ from typing import NoReturn
 
 from . import _guard, _interpreter
 from ._answer import Answer, answer_unless_job
-from ._child import LAST_ANSWER, REACHED_RUN, JobService, run_child
+from ._child import REACHED_RUN, JobService, run_child
 from ._crash_log import FaultPipe, SharedTail, summary_of_fault, tail_memory
 from ._forking import flush_output, prepare_to_fork
 from ._http import ConnectionPool, Request, Response
@@ -33,7 +33,7 @@ from ._job import Job
 from ._job_log import log_header
 from ._logs import log_to_stderr
 from ._server import JOB_SECONDS, exit_after_main_thread
-from ._stream import Message, Stream, encode
+from ._stream import FrameReader, RequestReader, SidecarRequest, Stream, encode_answer, encode_frame
 
 _CHECK_SECONDS = 0.5
 _TIMEOUT_GRACE = 2  # the sidecar can restart the whole worker 5 s after a task's timeout
@@ -53,7 +53,7 @@ _RUNS_AGAIN = (
 @dataclasses.dataclass(eq=False)
 class _Delivery:
     sidecar: Stream
-    message: Message
+    message: SidecarRequest
     arrived: float
     timeout_began: float
 
@@ -166,12 +166,11 @@ class Supervisor:
         with contextlib.suppress(BlockingIOError, ConnectionError):
             peer, _ = listener.accept()
             peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            Stream(peer, self._selector, self._on_request)
+            Stream(peer, self._selector, RequestReader(), self._on_request)
 
-    def _on_request(self, peer: Stream, message: Message) -> None:
-        method = message.raw[: message.raw.find(b" ")].decode("latin-1")
-        if answer := answer_unless_job(method, message.headers, local=True):
-            peer.send(encode(answer))
+    def _on_request(self, peer: Stream, message: SidecarRequest) -> None:
+        if answer := answer_unless_job(message.method, message.headers, local=True):
+            peer.send(encode_answer(answer))
         else:
             now = time.monotonic()
             self._waiting.append(_Delivery(peer, message, arrived=now, timeout_began=now))
@@ -198,7 +197,7 @@ class Supervisor:
                 child.request = request
                 child.tail.write(0, b"")  # it has the previous job's lines
                 child.sent_tail = None
-                child.stream.send(request.message.raw)
+                child.stream.send(encode_frame(request.message.headers, request.message.body))
 
     def _count_jobs(self) -> None:
         """Needs no limit, because the sidecar sends at most spec.concurrency jobs at once."""
@@ -220,7 +219,7 @@ class Supervisor:
     def _fork(self) -> None:
         flush_output()  # or the child would write it again
         ours, theirs = socket.socketpair()
-        stream = Stream(ours, self._selector, lambda _, answer: self._on_answer(child, answer))
+        stream = Stream(ours, self._selector, FrameReader(), lambda _, frame: self._on_answer(child, *frame))
         faults = FaultPipe(self._selector)
         try:
             with theirs, io.FileIO(faults.writer, "w"), tail_memory() as memory:
@@ -258,9 +257,9 @@ class Supervisor:
         self._next_fork = time.monotonic() + self._backoff
         self._backoff = min(2 * self._backoff, _MAX_BACKOFF_SECONDS)
 
-    def _on_answer(self, child: _Child, answer: Message) -> None:
+    def _on_answer(self, child: _Child, answer: bytes, is_last: bool) -> None:
         if child.request:
-            child.request.sidecar.send(answer.raw)
+            child.request.sidecar.send(answer)
             _print_fault(child)  # a library can survive a fault, which must not appear under a later job
             child.request = None
         elif not child.stopping:
@@ -268,7 +267,7 @@ class Supervisor:
             child.kill_at = math.inf
             self._backoff = 1
             self._has_just_started = True
-        if LAST_ANSWER in answer.headers:
+        if is_last:
             child.stopping = True
             child.kill_at = time.monotonic() + _EXIT_GRACE
 
@@ -346,7 +345,7 @@ def _send_tail(child: _Child, request: _Delivery) -> None:
 
 def _own_answer(status: int, reason: str, *headers: tuple[bytes, bytes]) -> bytes:
     """The reason quotes no payload, so the flow's status and logs may show it."""
-    return encode(Answer(status, headers=((b"workpulling-reason", reason.encode()), *headers)))
+    return encode_answer(Answer(status, headers=((b"workpulling-reason", reason.encode()), *headers)))
 
 
 def _describe_exit(code: int) -> str:
