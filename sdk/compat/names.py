@@ -40,7 +40,9 @@ def parameters(path: str, function: Callable[..., object]) -> Iterator[str]:
                 yield from (f"{path}({name}=)" for name in options.__annotations__)
                 yield from (f"{path}({name}=) is optional" for name in options.__optional_keys__)
             continue
-        total += 1
+        is_optional_keyword = parameter.kind is parameter.KEYWORD_ONLY and parameter.default is not parameter.empty
+        if not is_optional_keyword:  # its own lines say when it is removed
+            total += 1
         name = "" if parameter.kind is parameter.POSITIONAL_ONLY else f"{parameter.name}="
         if name:
             yield f"{path}({name})"
