@@ -159,13 +159,6 @@ func (t *table) attachment(key attachmentKey) ([]byte, error) {
 	return t.getParts(b, key.prefix())
 }
 
-func (t *table) writeAttachments(attachments []attachment) error {
-	for _, a := range attachments {
-		t.putAttachment(a)
-	}
-	return t.failure
-}
-
 func (t *table) putAttachment(a attachment) {
 	t.deleteAttachment(a.attachmentKey)
 	t.addAttachment(a)

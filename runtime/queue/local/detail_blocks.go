@@ -122,7 +122,7 @@ func (t *table) clearDetails(seq int64) {
 		t.flushDetails()
 		b.load(number, t.attachment)
 	}
-	if b.slots != nil && b.slots[i].details != nil {
+	if len(b.slots) > 0 && b.slots[i].details != nil {
 		b.slots[i] = detailsSlot{}
 		b.dirty = true
 	}
