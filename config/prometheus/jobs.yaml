@@ -29,7 +29,7 @@ spec:
             description: No job is stored or delivered, or Prometheus cannot reach the producer.
             runbook: docs/runbooks/WorkpullingProducerDown.md
         # A job in flight is progress, however long it runs. Here and below, jobs that are scheduled or blocked raise no
-        # alert.
+        # alert. "unless … runnable == 0" leaves the rules in force if that metric is missing.
         - alert: WorkpullingFlowStalled
           expr: |
             group by (namespace, flow) (
@@ -37,10 +37,11 @@ spec:
               or workpulling_flow_phase{phase!="Running"} == 1
               or workpulling_flow_queue_available == 0
               or (
-                workpulling_flow_bound_workers > 0
+                workpulling_flow_backlog_jobs > workpulling_flow_delayed_jobs
+                and workpulling_flow_bound_workers > 0
                 and workpulling_flow_in_flight_jobs == 0
                 unless increase(workpulling_flow_confirmed_jobs_total[5m]) > 0
-                and on (namespace, flow) workpulling_flow_jobs{state="runnable"} > 0
+                unless on (namespace, flow) workpulling_flow_jobs{state="runnable"} == 0
               )
             )
             unless on (namespace, flow) workpulling_flow_suspended == 1
@@ -57,7 +58,7 @@ spec:
               workpulling_flow_backlog_jobs - workpulling_flow_delayed_jobs > 0
               and workpulling_flow_bound_workers == 0
             )
-            and on (namespace, flow) workpulling_flow_jobs{state="runnable"} > 0
+            unless on (namespace, flow) workpulling_flow_jobs{state="runnable"} == 0
             unless on (namespace, flow) workpulling_flow_suspended == 1
           for: 10m
           labels:
@@ -72,7 +73,7 @@ spec:
             max by (namespace, flow) (workpulling_flow_oldest_backlog_age_seconds) > 1800
             unless max by (namespace, flow) (workpulling_flow_oldest_backlog_age_seconds)
               <= max by (namespace, flow) (workpulling_worker_handler_timeout_seconds)
-            and on (namespace, flow) workpulling_flow_jobs{state="runnable"} > 0
+            unless on (namespace, flow) workpulling_flow_jobs{state="runnable"} == 0
             unless on (namespace, flow) workpulling_flow_suspended == 1
           for: 15m
           labels:
