@@ -60,9 +60,8 @@ func shortJobs(submitted, ended int64) *protocolv1.FlowStats {
 	held := min(left, 10)
 	return &protocolv1.FlowStats{
 		FlowUid: "flow-uid", State: runtimeconfig.StateRunning, BacklogJobs: left - held, InFlight: held,
-		Jobs:    &protocolv1.JobCounts{WantedSlots: left, Runnable: max(left-1, 0)},
-		Workers: []*protocolv1.BoundWorker{{Pool: "packers", InFlight: int32(held), Started: int32(min(held, 1))}},
-
+		Jobs:       &protocolv1.JobCounts{WantedSlots: left, Runnable: max(left-1, 0), Waits: []int64{waits.Slot: left - held}},
+		Workers:    []*protocolv1.BoundWorker{{Pool: "packers", InFlight: int32(held), Started: int32(min(held, 1))}},
 		Executions: map[string]*protocolv1.Executions{"packers": {Count: uint64(ended), Microseconds: uint64(ended) * 1e6}},
 	}
 }

@@ -158,6 +158,9 @@ func (c *cluster) guard(t *testing.T, trusted func() bool) *fencing.Guard {
 	pod := object("v1", "Pod", "web", map[string]any{
 		"spec": map[string]any{"serviceAccountName": "web"}, "status": map[string]any{"phase": "Running", "podIP": addressOfWeb},
 	})
+	lease := object("coordination.k8s.io/v1", "Lease", runtimeconfig.WorkerLeaseName("worker-uid"), map[string]any{
+		"spec": map[string]any{"holderIdentity": "worker-uid/boot", "leaseTransitions": int64(1)},
+	})
 	clients := fencing.Clients{
 		WorkerTokens: c, SubmitterTokens: c, Access: c, Keys: c,
 		OwnToken: func() (string, error) { return c.token(t, namespace, "producer", issuer), nil },
@@ -165,7 +168,7 @@ func (c *cluster) guard(t *testing.T, trusted func() bool) *fencing.Guard {
 			podMeta("worker", v1alpha1.KindWorkerPool, poolName), podMeta("member", "StatefulSet", runtimeconfig.ProducerName(flowName)), podMeta("stranger", "", "")),
 		Dynamic: dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
 			v1alpha1.GroupVersion.WithResource("workerpools"): "WorkerPoolList", leases: "LeaseList", pods: "PodList",
-		}, object(v1alpha1.GroupVersion.String(), v1alpha1.KindWorkerPool, poolName, map[string]any{"spec": map[string]any{"flows": []any{flowName}}}), pod),
+		}, object(v1alpha1.GroupVersion.String(), v1alpha1.KindWorkerPool, poolName, map[string]any{"spec": map[string]any{"flows": []any{flowName}}}), pod, lease),
 	}
 	guard := fencing.New(fencing.Options{
 		Namespace: namespace, Flow: flowName, StatefulSet: runtimeconfig.ProducerName(flowName), Audience: runtimeconfig.TokenAudience,
