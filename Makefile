@@ -221,8 +221,9 @@ test-monitoring: ## Provoke the job alerts and run the dashboard's queries with 
 	@$(PROGRESS) "monitoring tests" go test -C hack/tools/alerts -tags prometheus -count=1 ./...
 
 # The state machines, their simulator, the sizing rule and the manifest reader start no goroutine,
-# and the CLI's tests run other packages' code in child processes.
-RACE_TESTS = $$(hack/concurrent-packages.sh $(SLOW_TESTS) . ./test/goapi ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/scaling/sizing|/internal/app/(standalone/manifest|cli)$$')
+# and the CLI's tests run other packages' code in child processes. Of the operator, the parts below the reconcilers are tested.
+OPERATOR_PARTS := $(addprefix ./controllers/,certs children disruption flowstats internal/... metrics panics workercontrol)
+RACE_TESTS = $$(hack/concurrent-packages.sh $(SLOW_TESTS) . ./test/goapi ./runtime/... ./sidecar/... ./internal/... $(OPERATOR_PARTS) | grep -vE '/runtime/(delivery|simulation)|/internal/scaling/sizing|/internal/app/(standalone/manifest|cli)$$')
 
 .PHONY: test-race
 test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (QUICK=1 without the longest, SKIP=regexp of tests; needs a C compiler)
