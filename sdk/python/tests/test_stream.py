@@ -4,7 +4,10 @@ import random
 import selectors
 import socket
 
-from workpulling._stream import FrameReader, RequestReader, Stream, encode_frame
+import pytest
+
+from workpulling._request_reader import RequestReader
+from workpulling._stream import FrameReader, Stream, encode_frame
 
 
 def received(reader, data, rng):
@@ -34,6 +37,13 @@ def test_a_request_reads_the_same_in_any_parts_and_damage_raises_nothing():
             at = rng.randrange(len(damaged))
             damaged[at : at + rng.randrange(3)] = rng.choice([b"\r\n", b":", b"-", b"9" * 30, rng.randbytes(1)])
         assert received(RequestReader(), damaged, rng) == received(RequestReader(), damaged, rng)
+
+
+def test_endless_headers_are_refused():
+    reader = RequestReader()
+    reader.feed(b"POST / HTTP/1.1\r\nA: " + b"a" * 60_000)
+    with pytest.raises(ValueError, match="too long"):
+        reader.feed(b"a" * 10_000)
 
 
 def test_a_frame_reads_the_same_in_any_parts():

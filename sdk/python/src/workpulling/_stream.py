@@ -5,9 +5,7 @@ import selectors
 import socket
 import struct
 from collections.abc import Callable
-from typing import Any, NamedTuple, Protocol, TypeVar
-
-import h11
+from typing import Any, Protocol, TypeVar
 
 from ._answer import Answer
 
@@ -19,49 +17,11 @@ Message = TypeVar("Message", covariant=True)
 
 
 class Reader(Protocol[Message]):
-    def feed(self, data: bytes) -> None: ...
+    def feed(self, data: bytes) -> None:
+        """Raises ValueError if the data is malformed."""
 
     def take(self) -> Message | None:
-        """Returns the next message if it is complete, or raises ValueError."""
-
-
-class SidecarRequest(NamedTuple):
-    method: str
-    headers: dict[str, str]
-    body: bytes
-
-
-class RequestReader:
-    def __init__(self) -> None:
-        self._begin_request()
-
-    def _begin_request(self) -> None:
-        """A parser reads only one request, because the children write the answers."""
-        self._parser = h11.Connection(h11.SERVER, MAX_HEADER_BYTES)
-        self._method = ""
-        self._headers: dict[str, str] = {}
-        self._body = bytearray()
-
-    def feed(self, data: bytes) -> None:
-        self._parser.receive_data(data)
-
-    def take(self) -> SidecarRequest | None:
-        while True:
-            try:
-                event = self._parser.next_event()
-            except h11.ProtocolError as error:
-                raise ValueError(str(error)) from None
-            if isinstance(event, h11.Request):
-                self._method = event.method.decode()
-                self._headers = {name.decode(): value.decode("latin-1") for name, value in event.headers}
-            elif isinstance(event, h11.Data):
-                self._body += event.data
-            elif isinstance(event, h11.EndOfMessage):
-                request = SidecarRequest(self._method, self._headers, bytes(self._body))
-                self._begin_request()
-                return request
-            else:
-                return None
+        """Returns the next message if it is complete."""
 
 
 def encode_answer(answer: Answer) -> bytes:

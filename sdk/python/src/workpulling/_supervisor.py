@@ -32,8 +32,9 @@ from ._http import ConnectionPool, Request, Response
 from ._job import Job
 from ._job_log import log_header
 from ._logs import log_to_stderr
+from ._request_reader import RequestReader, SidecarRequest
 from ._server import JOB_SECONDS, exit_after_main_thread
-from ._stream import FrameReader, RequestReader, SidecarRequest, Stream, encode_answer, encode_frame
+from ._stream import FrameReader, Stream, encode_answer, encode_frame
 
 _CHECK_SECONDS = 0.5
 _TIMEOUT_GRACE = 2  # the sidecar can restart the whole worker 5 s after a task's timeout
