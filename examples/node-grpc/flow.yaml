@@ -27,5 +27,5 @@ spec:
     spec:
       containers:
         - name: app
-          image: words-node # node:22 with this directory, its modules, and app.proto as APP_PROTO
+          image: words-node # node:26 with this directory, its modules, and app.proto as APP_PROTO
           command: ["node", "app.js"]

@@ -22,7 +22,7 @@ spec:
     spec:
       containers:
         - name: app
-          image: node:22
+          image: node:26
           command: ["node", "app.js"]
           ports:
             - name: http
