@@ -31,11 +31,7 @@ async function workpulling(): Promise<void> {
   const client = new Client("bench", { socket: address });
   await measure(
     async (number) => (await client.submit(number)).result(),
-    async (numbers) => {
-      const results: unknown[] = [];
-      for await (const result of client.map(numbers)) results.push(result);
-      return results;
-    },
+    (numbers) => Array.fromAsync(client.map(numbers)),
   );
 }
 

@@ -15,7 +15,7 @@ const entries = Object.entries(exports).map(([name, files]) => ({
 }));
 const program = ts.createProgram(
   entries.map((entry) => entry.file),
-  { strict: true, module: ts.ModuleKind.NodeNext, lib: ["lib.es2023.d.ts"], types: [] },
+  { strict: true, module: ts.ModuleKind.NodeNext, lib: ["lib.esnext.d.ts"], types: [] },
 );
 const checker = program.getTypeChecker();
 

@@ -48,12 +48,6 @@ function tasksOf(retryFor: number): { square: Task<{ n: number }, number>; total
   };
 }
 
-async function collect(items: AsyncIterable<unknown>): Promise<unknown[]> {
-  const list = [];
-  for await (const item of items) list.push(item);
-  return list;
-}
-
 async function perform(request: Request): Promise<unknown> {
   const { flow, call, argument } = request;
   const {
@@ -88,13 +82,13 @@ async function perform(request: Request): Promise<unknown> {
       return (await square.batch(inputs, { ...options, name: batchName, then })).id;
     }
     case "results":
-      return collect(tasksOf(retryFor).square.results(argument as string));
+      return Array.fromAsync(tasksOf(retryFor).square.results(argument as string));
     case "batchCounts":
       return client.batch(argument as string).counts();
     case "counts":
       return client.counts();
     case "jobs":
-      return collect(client.jobs(options));
+      return Array.fromAsync(client.jobs(options));
     case "warnings":
       return warnings;
     case "verify":

@@ -57,8 +57,7 @@ async function submit(connectionString?: string): Promise<void> {
   assert.equal((await last.result()).text, "same id, other input");
   for (const waiting of [delayed, dated]) assert.equal((await waiting.status()).phase, "scheduled");
   await assert.rejects(rolledBack.result({ timeout: 0.2 }), { name: "NotFinished", message: /rolled back/ });
-  const ids = [];
-  for await (const { id } of app.client.jobs()) ids.push(id);
+  const ids = await Array.fromAsync(app.client.jobs(), ({ id }) => id);
   assert.deepEqual(ids.sort(), [delayed.id, dated.id, job.id, last.id].sort());
 
   // With the flow up, the wait begins before the commit.

@@ -177,10 +177,10 @@ function digestInJob(job: Job, type: string, name = "", step?: FinalStep): strin
 
 /** Refuses a second use of a name in one attempt, whose members would pass for repeats if they equal the first's. */
 function reserveName(job: Job, name: string, type: string): () => void {
-  const names = batchesOfAttempt.get(job) ?? new Set();
+  const names = batchesOfAttempt.getOrInsert(job, new Set());
   if (names.has(name))
     throw new Error(`this job has already made this batch of task ${type}; give each call another name`);
-  batchesOfAttempt.set(job, names.add(name));
+  names.add(name);
   return () => names.delete(name);
 }
 

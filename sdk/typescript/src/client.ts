@@ -1,5 +1,6 @@
 // The client, and the handle of a submitted job.
 
+import { randomUUIDv7 } from "node:crypto";
 import { BatchHandle } from "./batch.js";
 import { batchItems } from "./batch-results.js";
 import { type Content, encode } from "./codec.js";
@@ -34,7 +35,6 @@ import {
   type Wait,
   type WaitOptions,
 } from "./flow.js";
-import { newId } from "./ids.js";
 import { DEFAULT_TYPE } from "./job.js";
 import { addTrace } from "./libraries.js";
 import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
@@ -237,7 +237,8 @@ async function store(
   flow: Flow,
   { body, contentType }: Content,
   options: SubmitOptions,
-  { id = newId(), type, deadline }: Pick<SubmitOptions, "id" | "type"> & { deadline?: number },
+  // Ids that rise with the time share the pages of a queue's index.
+  { id = randomUUIDv7(), type, deadline }: Pick<SubmitOptions, "id" | "type"> & { deadline?: number },
 ): Promise<Receipt> {
   const { batch, replace, unique, signal } = options;
   checkText("id", id);

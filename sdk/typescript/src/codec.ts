@@ -87,7 +87,10 @@ class InexactInteger extends RangeError {
   }
 }
 
-/** Is JSON.parse, but refuses an integer whose digits would change. Node.js 20 shows a reviver no source text. */
+/**
+ * Is JSON.parse, but refuses an integer whose digits would change.
+ * A reviver could read the digits too, but is slower and overflows the stack on deeply nested JSON.
+ */
 function parseExactly(text: string): unknown {
   const value: unknown = JSON.parse(text);
   if (!LONG_INTEGER.test(text)) return value;

@@ -156,7 +156,7 @@ export function asError(thrown: unknown): Error {
   return isError(thrown) ? thrown : new Error(typeof thrown === "string" ? thrown : inspect(thrown));
 }
 
-/** Also recognizes the errors of another realm, such as a Jest test. */
+/** Error.isError covers another realm, such as a Jest test. instanceof covers proxies and errors made without super. */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+  return value instanceof Error || Error.isError(value);
 }

@@ -1,6 +1,5 @@
 // The requests to one flow, with the options and the retries that they share.
 
-import { setMaxListeners } from "node:events";
 import { setTimeout } from "node:timers/promises";
 import { decodeJobResult, decodeResult, JSON_TYPE } from "./codec.js";
 import {
@@ -120,13 +119,7 @@ const UNDECIDED_PROBLEMS = [undefined, "unavailable", "internal"];
 /** Returns monotonic seconds. */
 export const now = (): number => performance.now() / 1000;
 
-/** Lets any number of calls listen to a signal without a warning. */
-function share(signal?: AbortSignal): void {
-  if (signal) setMaxListeners(0, signal);
-}
-
 export async function sleep(seconds: number, signal?: AbortSignal): Promise<void> {
-  share(signal);
   await setTimeout(1000 * seconds, undefined, { signal }).catch(() => signal?.throwIfAborted());
 }
 
@@ -238,7 +231,6 @@ export class Flow {
   async send(request: Request, options: SendOptions): Promise<Response> {
     const { jobId, signal, deadline = now() + this.retryFor, abortAt, onResend } = options;
     const { standIn } = this;
-    share(signal);
     // A submission carries the ids of its jobs, so the flow recognizes a repeat.
     const repeatsEarly = request.method === "POST" && request.path === "jobs";
     let next = repeatsEarly ? { ...request, timeout: FIRST_ANSWER_SECONDS } : request;

@@ -55,7 +55,7 @@ function withSentryScope<T>(job: Job, work: () => T): T {
   const versions = globals.__SENTRY__;
   if (!versions) return work();
   // The first version that was loaded may be a library's, which nobody has initialized.
-  const strategy = Object.values(versions).find((sentry): sentry is Sentry => "acs" in Object(sentry))?.acs;
+  const strategy = Object.values(versions).find((sentry): sentry is Sentry => "acs" in (Object(sentry) as object))?.acs;
   if (!strategy?.withIsolationScope) return work();
   return strategy.withIsolationScope((scope) => {
     scope.setTransactionName?.(job.type === DEFAULT_TYPE ? (job.flow ?? job.type) : job.type);

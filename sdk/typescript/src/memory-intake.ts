@@ -226,9 +226,7 @@ export class MemoryIntake {
   }
 
   #createBatch(name: string): Batch {
-    const batch = this.#batches.get(name) ?? { ids: [], closed: false };
-    this.#batches.set(name, batch);
-    return batch;
+    return this.#batches.getOrInsert(name, { ids: [], closed: false });
   }
 
   #jobsOf(ids: string[]): StoredJob[] {

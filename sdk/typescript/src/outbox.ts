@@ -1,10 +1,9 @@
 // Writes a job as a row of an outbox table, from which the JobSource with the flow's name takes it.
 
-import { createHash } from "node:crypto";
+import { createHash, randomUUIDv7 } from "node:crypto";
 import type { Content } from "./codec.js";
 import { asError, ConfigurationError, InvalidRequest } from "./errors.js";
 import { isGiven, type JobOptions, optionHeaders, type SubmitOptions } from "./flow.js";
-import { newId } from "./ids.js";
 import { addTrace, TRACE_HEADERS } from "./libraries.js";
 
 /** A connection to PostgreSQL, such as a client of node-postgres. The statement has placeholders such as $1. */
@@ -78,7 +77,7 @@ function checkSchedule({ priority, delay, notBefore, expires }: JobOptions): voi
 
 /** Derives a UUID of version 8 from the user's id. Without one, it returns one of version 7. */
 export function uuidOf(userId?: string): string {
-  if (userId === undefined) return newId();
+  if (userId === undefined) return randomUUIDv7();
   const digits = createHash("sha256").update(userId).digest("hex").slice(0, 32);
   return digits.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, "$1-$2-8$3-8$4-");
 }
@@ -124,7 +123,8 @@ export async function insertRow(transaction: Transaction, quotedTable: string, r
     [row.uuid, row.payload, row.contentType, row.key, JSON.stringify(row.attributes)],
   );
   // Without a promise, nothing says that the row was written. The query of bun:sqlite only prepares a statement.
-  if (!("then" in Object(inserted))) throw new TypeError(`the transaction's query gave no promise; ${CLIENT_ADVICE}`);
+  if (!("then" in (Object(inserted) as object)))
+    throw new TypeError(`the transaction's query gave no promise; ${CLIENT_ADVICE}`);
   try {
     await inserted;
   } catch (error) {

@@ -29,7 +29,8 @@ export function capture(apps: App | readonly App[] = [], options: CaptureOptions
   checkOptions("capture", options, ["eager", "throwErrors"]);
   const workers = new Map<string, Runner>();
   for (const app of new Set([apps].flat())) {
-    if (!("answer" in Object(app) && app.flow)) throw new TypeError("pass an App or an array of Apps to capture");
+    if (!("answer" in (Object(app) as object) && app.flow))
+      throw new TypeError("pass an App or an array of Apps to capture");
     if (workers.has(app.flow)) throw new TypeError(`two Apps have the flow ${app.flow}; pass only one to capture`);
     workers.set(app.flow, app as App & Runner);
   }

@@ -62,7 +62,7 @@ function isRecord(value: unknown): value is Record<string, unknown> {
 function typeOf(value: unknown): string {
   if (typeof value === "number" && !Number.isFinite(value)) return "non-finite number";
   if (!isObject(value)) return value === null ? "null" : typeof value;
-  const name: unknown = (prototypeOf(value) as { constructor?: { name?: unknown } } | null)?.constructor?.name;
+  const name = (prototypeOf(value) as { constructor?: { name?: unknown } } | null)?.constructor?.name;
   return typeof name === "string" && IDENTIFIER.test(name) ? name : "object";
 }
 

@@ -158,7 +158,7 @@ export class HttpWorker implements Worker {
     });
   }
 
-  // A job's path awaits only what is pending, because AsyncLocalStorage makes each promise costly before Node.js 24.
+  // A job's path awaits only what is pending, because each await costs CPU time in every job.
   async #answer(content: Content, job: Attempt, scope: Scope, prepared?: Promise<void>): Promise<Answer> {
     let route: Route | undefined;
     let outcome: unknown;

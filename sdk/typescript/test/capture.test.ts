@@ -9,12 +9,6 @@ import { intake } from "./support.js";
 
 console.error = () => undefined;
 
-async function all<T>(items: AsyncIterable<T>) {
-  const list = [];
-  for await (const item of items) list.push(item);
-  return list;
-}
-
 function shop(options: AppOptions = {}) {
   const app = new App("shop", options);
   const ran: string[] = [];
@@ -110,13 +104,13 @@ test("ids, cancellations, counts and lists work as in a flow", async () => {
   const cancelled = await double.submit(3);
   assert.deepEqual(await app.client.counts(), { scheduled: 1, blocked: 0, runnable: 1, running: 0, deadLetters: 0 });
   for (const filter of [{ key: "ä" }, { state: "scheduled", type: "double", since: 60 }] as const) {
-    assert.deepEqual(await all(app.client.jobs(filter)), [await replaced.status()]);
+    assert.deepEqual(await Array.fromAsync(app.client.jobs(filter)), [await replaced.status()]);
   }
   assert.equal(await cancelled.cancel(), true);
   await jobs.run();
   assert.deepEqual(ran, ["double 2"]);
   assert.equal(await replaced.cancel(), false);
-  assert.deepEqual(await all(app.client.jobs({ state: "succeeded" })), [await replaced.status()]);
+  assert.deepEqual(await Array.fromAsync(app.client.jobs({ state: "succeeded" })), [await replaced.status()]);
   await assert.rejects(cancelled.result(), { name: "JobCancelled" });
   await assert.rejects(double.job("b").status(), { name: "NotFound" });
   const quit = app.task("quit", async () => {
@@ -130,11 +124,11 @@ test("maps, batches and many waits need no timers, and tasks keep the caller's c
   t.mock.timers.enable();
   const { app, double } = shop();
   using jobs = capture(app);
-  assert.match((await all(double.map([1, -1, 3], { batch: "b" }))).join(), /^2,JobFailed: .*negative,6$/);
+  assert.match((await Array.fromAsync(double.map([1, -1, 3], { batch: "b" }))).join(), /^2,JobFailed: .*negative,6$/);
   assert.deepEqual(jobs.submitted[0]?.options, { batch: "b" });
   await double.submit(4, { batch: "b" });
   await app.client.closeBatch("b");
-  assert.match(String((await all(app.client.batchResults("b")))[3]), /NotFinished/);
+  assert.match(String((await Array.fromAsync(app.client.batchResults("b")))[3]), /NotFinished/);
 
   const storage = new AsyncLocalStorage<number>();
   const read = app.task("read", () =>

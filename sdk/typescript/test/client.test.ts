@@ -15,20 +15,27 @@ import { type Answer, intake, picker, recordWarnings } from "./support.js";
 
 console.warn = () => undefined;
 
+const startDirectory = process.cwd();
+
 function enterTemporaryDirectory(t: TestContext) {
   const dir = mkdtempSync(`${tmpdir()}/sdk-`);
   process.chdir(dir);
-  t.after(() => rmSync(dir, { recursive: true }));
+  t.after(() => {
+    process.chdir(startDirectory);
+    rmSync(dir, { recursive: true });
+  });
 }
 
 test("default ids are UUIDs that begin with the time", async (t) => {
   const { url, requests } = await intake(t, []);
-  t.mock.method(Date, "now", () => 0x01a2f8c35d10);
+  const began = Date.now();
   await new Client("f", { url }).submit(1);
   await new Client("f", { url }).submit(1);
   const [first, second] = requests.map((request) => String(request["idempotency-key"]));
   assert.notEqual(first, second);
-  assert.match(String(first), /^01a2f8c3-5d10-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
+  assert.match(String(first), /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
+  const time = parseInt(String(first).replace("-", "").slice(0, 12), 16);
+  assert.ok(began <= time && time <= Date.now(), first);
 });
 
 test("retries keep the id and obey Retry-After", async (t) => {

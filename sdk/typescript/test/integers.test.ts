@@ -24,7 +24,11 @@ test("a payload is rejected exactly if the digits of an integer would change", (
   }
 });
 
-test("such a result is unavailable, alone and in a batch", async (t) => {
+test("a deeply nested payload with a long integer is read", () => {
+  assert.ok(Array.isArray(decode(`${"[".repeat(10_000)}1000000000000000${"]".repeat(10_000)}`)));
+});
+
+test("a result with an inexact integer is unavailable, alone and in a batch", async (t) => {
   const result = '{"id": 1234567890123456789}';
   const page = { items: [{ id: "a", state: "confirmed", result, contentType: JSON_TYPE }] };
   const answers: Answer[] = [result, JSON.stringify(page)].map((body) => [200, { "content-type": JSON_TYPE }, body]);

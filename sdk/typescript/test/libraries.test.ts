@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { context, createTraceState, propagation, trace } from "@opentelemetry/api";
+import { context, propagation, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
-import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from "@opentelemetry/core";
+import { CompositePropagator, TraceState, W3CBaggagePropagator, W3CTraceContextPropagator } from "@opentelemetry/core";
 import * as Sentry from "@sentry/core";
 import { App, batchedWorker, Client, worker } from "../src/index.js";
 import { capture, runJob } from "../src/testing.js";
@@ -24,7 +24,7 @@ Sentry.setAsyncContextStrategy({
   withIsolationScope: (work) => scopes.run(getIsolationScope().clone(), () => work(getIsolationScope())),
 });
 
-const span = { traceId: "a".repeat(32), spanId: "b".repeat(16), traceFlags: 1, traceState: createTraceState("k=v") };
+const span = { traceId: "a".repeat(32), spanId: "b".repeat(16), traceFlags: 1, traceState: new TraceState("k=v") };
 const traceparent = `00-${span.traceId}-${span.spanId}-01`;
 const baggage = propagation.createBaggage({ user: { value: "ana" } });
 const traced = propagation.setBaggage(trace.setSpanContext(context.active(), span), baggage);

@@ -291,7 +291,7 @@ test("any payload is decoded or rejected", async () => {
 });
 
 test("runJob records reports, even those that are not awaited", async () => {
-  const render = worker((film: { frames: number }, job: Job) => {
+  const render = worker((film: { frames: number }, job) => {
     for (let frame = Number(job.checkpoint ?? 0); frame < film.frames; frame++) {
       job.signal.throwIfAborted();
       if (job.draining) throw new Delay();
