@@ -6,7 +6,7 @@
 # --target sidecar builds the small image of producers and workers, for the chart's sidecarImage.
 #
 # BUILDER needs Go and /etc/ssl/certs/ca-certificates.crt. The binaries need nothing from BASE.
-ARG BUILDER=golang:1.26
+ARG BUILDER=golang:1.27
 ARG BASE=scratch
 
 FROM --platform=$BUILDPLATFORM ${BUILDER} AS build

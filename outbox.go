@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +14,7 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+	"uuid"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -120,7 +119,7 @@ func newOutboxRow(flow string, job Job, now time.Time) (outboxRow, error) {
 	headers := map[string]string{}
 	maps.Copy(headers, job.Options.addTo(job.Headers))
 	row := outboxRow{
-		flow: flow, uuid: outboxUUID(job.ID, now), payload: string(job.Payload),
+		flow: flow, uuid: outboxUUID(job.ID), payload: string(job.Payload),
 		contentType: headers[protocol.HeaderContentType], key: headers[protocol.HeaderKey],
 	}
 	wire := protocol.Job{MessageID: row.uuid, Headers: headers, Payload: job.Payload}
@@ -138,17 +137,14 @@ func newOutboxRow(flow string, job Job, now time.Time) (outboxRow, error) {
 }
 
 // outboxUUID derives a UUID of version 8 from the user's ID. Without one, it returns one of version 7, which rises with the time.
-func outboxUUID(id string, now time.Time) string {
-	b := sha256.Sum256([]byte(id))
-	version := byte(8)
+func outboxUUID(id string) string {
 	if id == "" {
-		version = 7
-		binary.BigEndian.PutUint64(b[:], uint64(now.UnixMilli())<<16)
-		rand.Read(b[6:])
+		return uuid.NewV7().String()
 	}
-	b[6] = version<<4 | b[6]&0x0f
+	b := sha256.Sum256([]byte(id))
+	b[6] = 0x80 | b[6]&0x0f // the version
 	b[8] = 0x80 | b[8]&0x0f // the variant
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
+	return uuid.UUID(b[:16]).String()
 }
 
 // jobID returns the ID that the flow's source will give the row's job. It must agree with idOf in internal/source.

@@ -50,10 +50,9 @@ func TestOutboxRowsGetTheSourcesJobIDs(t *testing.T) {
 }
 
 func TestDefaultIDsOfAnOutboxRiseWithTheTime(t *testing.T) {
-	now := time.UnixMilli(0x017f22e279b0)
-	first, second := outboxUUID("", now), outboxUUID("", now)
-	equal(t, first[:15], "017f22e2-79b0-7")
-	equal(t, first == second, false)
+	first, second := outboxUUID(""), outboxUUID("")
+	equal(t, first < second, true)
+	equal(t, first[14:15], "7")
 }
 
 func TestInvalidJobLeavesTheTransactionAlone(t *testing.T) {

@@ -2,7 +2,6 @@ package workpulling
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -87,24 +87,10 @@ func (t Task[In, Out]) Job(in In, options ...JobOptions) (Job, error) {
 		return Job{}, fmt.Errorf("%w: task %q has both an ID and Unique; an ID would drop later calls, so remove WithID", ErrInvalid, t.name)
 	}
 	if t.id == "" {
-		t.id = newJobID(time.Now()) //nolint:forbidigo // only orders the IDs
+		t.id = uuid.NewV7().String() // IDs that rise with the time share the pages of a queue's index
 	}
 	headers := map[string]string{cloudevents.TypeHeader: t.name, protocol.HeaderContentType: jsonType}
 	return Job{ID: t.id, Headers: headers, Payload: payload, Options: optional(options)}, nil
-}
-
-// newJobID returns the time followed by 85 random bits. IDs that rise with the time share the pages of a queue's index.
-func newJobID(now time.Time) string {
-	const (
-		digits     = "234567ABCDEFGHIJKLMNOPQRSTUVWXYZ" // those of rand.Text, in the order of their bytes
-		timeDigits = 9
-	)
-	id, milliseconds := []byte(rand.Text()), uint64(now.UnixMilli())
-	for i := timeDigits - 1; i >= 0; i-- {
-		id[i] = digits[milliseconds%32]
-		milliseconds /= 32
-	}
-	return string(id)
 }
 
 // AnyTask is a [Task] with any input and result.

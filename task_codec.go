@@ -5,16 +5,14 @@ import (
 	"context"
 	"encoding"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
 // The content types are those of the Python and TypeScript SDKs.
@@ -23,9 +21,6 @@ const (
 	textType  = "text/plain; charset=utf-8"
 	bytesType = "application/octet-stream"
 )
-
-// likeEncodingJSON makes the faster decoder read values as encoding/json does.
-var likeEncodingJSON = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false), jsonv2.RejectUnknownMembers(true))
 
 // losesAllFields reports whether T is a struct with data of which encoding/json would write nothing.
 func losesAllFields[T any]() bool {
@@ -42,13 +37,14 @@ func losesAllFields[T any]() bool {
 
 // encodeInput is json.Marshal, but refuses a string that is not UTF-8, whose bytes that would replace.
 func encodeInput(in any) ([]byte, error) {
-	payload, err := json.Marshal(in)
-	if err == nil && bytes.Contains(payload, []byte(`\ufffd`)) {
-		if _, strict := jsonv2.Marshal(in, jsonv1.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false)); strict != nil {
-			return nil, errors.New("a string is not valid UTF-8; use strings.ToValidUTF8, or a []byte")
-		}
+	payload, err := jsonv2.Marshal(in, json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false))
+	if err == nil {
+		return payload, nil
 	}
-	return payload, err
+	if _, err := json.Marshal(in); err != nil {
+		return nil, err
+	}
+	return nil, errors.New("a string is not valid UTF-8; use strings.ToValidUTF8, or a []byte")
 }
 
 var errRoundedInteger = errors.New("a field of type any would round an integer beyond 2^53; give it the type int64 or json.Number")
@@ -81,7 +77,7 @@ func roundsInteger[T any](body []byte) bool {
 		}
 		digits++
 		if digits == longDigits {
-			err := jsonv2.Unmarshal(body, new(T), likeEncodingJSON, jsonv2.RejectUnknownMembers(false), refuseRounding)
+			err := jsonv2.Unmarshal(body, new(T), json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false), refuseRounding)
 			return errors.Is(err, errRoundedInteger)
 		}
 	}
@@ -96,18 +92,9 @@ func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, 
 	if roundsInteger[In](payload) {
 		return in, Reject(fmt.Errorf("the input of task %q does not fit %T: %w", t.name, in, errRoundedInteger))
 	}
-	if jsonv2.Unmarshal(payload, &in, likeEncodingJSON) == nil {
+	err = jsonv2.Unmarshal(payload, &in, json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
+	if err == nil {
 		return in, nil
-	}
-	// Only encoding/json refuses an input, because only it knows types such as json.Number.
-	in = *new(In)
-	decoder := json.NewDecoder(bytes.NewReader(payload))
-	decoder.DisallowUnknownFields()
-	if err = decoder.Decode(&in); err == nil {
-		if len(bytes.TrimSpace(payload[decoder.InputOffset():])) == 0 {
-			return in, nil
-		}
-		err = errors.New("text follows the JSON value")
 	}
 	// The error may quote the payload, so it stays out of the reason, which the producer logs.
 	SetResult(ctx, textType, []byte(err.Error()))

@@ -21,13 +21,13 @@ func runTask(t *testing.T, task AnyTask, name, payload string) JobRun {
 }
 
 func TestDefaultIDsRiseWithTheTime(t *testing.T) {
-	at, last := time.UnixMilli(0), ""
-	for step := time.Millisecond; at.Year() < 2200; step += step/3 + time.Millisecond {
-		id := newJobID(at)
-		if id <= last || len(id) != 26 || id == newJobID(at) {
-			t.Fatalf("at %v the ID is %q, want a new one of 26 characters above %q", at, id, last)
+	task, last := NewTask("nothing", func(context.Context, struct{}) (struct{}, error) { return struct{}{}, nil }), ""
+	for range 100 {
+		job, err := task.Job(struct{}{})
+		if err != nil || job.ID <= last {
+			t.Fatalf("the ID is %q (%v), want one above %q", job.ID, err, last)
 		}
-		at, last = at.Add(step), id
+		last = job.ID
 	}
 }
 

@@ -41,6 +41,14 @@ want_python() {
 	missing_packages+=("$@")
 }
 
+# Debian's Node.js is too old for the SDK.
+want_node() {
+	if ! node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' 2>/dev/null; then
+		echo "This needs Node.js 26 or later in the PATH. Install it from https://nodejs.org/." >&2
+		exit 1
+	fi
+}
+
 for need in "$@"; do
 	case $need in
 	go)
@@ -109,8 +117,7 @@ for need in "$@"; do
 		no_services=true
 		;;
 	sdk)
-		want node nodejs
-		want npm npm
+		want_node
 		;;
 	ocr)
 		want tesseract tesseract-ocr
@@ -122,8 +129,7 @@ for need in "$@"; do
 		want python3 python3
 		want_python grpc python3-grpcio
 		want_python google.protobuf python3-protobuf
-		want node nodejs
-		want npm npm
+		want_node
 		;;
 	cluster)
 		want go golang-go

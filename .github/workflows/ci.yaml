@@ -41,8 +41,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3 # for the Python SDK's tools
       - uses: actions/cache@v5
         with:
@@ -87,7 +90,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: go build .
       - if: runner.os == 'Windows'
         run: go run ./cmd/workpulling version

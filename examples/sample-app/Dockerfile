@@ -1,7 +1,7 @@
 # The sample app. Build it in the root of the repository:
 #
 #   docker build -f examples/sample-app/Dockerfile .
-ARG BUILDER=golang:1.26
+ARG BUILDER=golang:1.27
 ARG BASE=scratch
 
 FROM --platform=$BUILDPLATFORM ${BUILDER} AS build

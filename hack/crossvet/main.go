@@ -38,7 +38,7 @@ func run(system string, patterns []string) error {
 		return err
 	}
 	analyzers := slices.DeleteFunc(slices.Clone(vet.Suite), func(a *analysis.Analyzer) bool {
-		return needsFacts(a) || a == scannererr.Analyzer // which the vet of Go 1.26 lacks
+		return needsFacts(a) || a == scannererr.Analyzer // which `go vet` lacks
 	})
 	graph, err := checker.Analyze(analyzers, loaded, nil)
 	if err != nil {

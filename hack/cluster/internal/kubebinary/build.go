@@ -23,7 +23,7 @@ import (
 func Ensure(ctx context.Context, source string, say *progress.Printer) (Binary, error) {
 	goVersion, err := output(ctx, source, "go", "env", "GOVERSION", "GOOS", "GOARCH")
 	if errors.Is(err, exec.ErrNotFound) {
-		return Binary{}, errors.New("building Kubernetes needs Go 1.26 or newer: install it from https://go.dev/dl/ and put it on the PATH")
+		return Binary{}, errors.New("building Kubernetes needs Go 1.27 or newer: install it from https://go.dev/dl/ and put it on the PATH")
 	}
 	if err != nil {
 		return Binary{}, err
