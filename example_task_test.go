@@ -76,7 +76,7 @@ func ExampleRunJob() {
 		return nil
 	}
 
-	run := workpulling.RunJob(context.Background(), handler, workpulling.Delivery{Job: workpulling.Job{ID: "invoice-17"}})
+	run := workpulling.RunJob(context.Background(), handler, workpulling.Delivery{ID: "invoice-17"})
 	fmt.Printf("%s: %s\n", run.Outcome, run.Reason)
 	// Output: rejected: the invoice is empty
 }

@@ -50,7 +50,7 @@ type Delivery struct {
 // deliveryOf copies the job, except for its payload, which must belong to this attempt alone.
 func deliveryOf(flow string, d protocol.Delivery) Delivery {
 	return Delivery{
-		Job:  Job{ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: d.Job.Data()},
+		ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: d.Job.Data(),
 		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: bytes.Clone(d.Job.Checkpoint),
 		Expires: d.Expires, LastAttempt: d.LastAttempt,
 	}

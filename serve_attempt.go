@@ -37,7 +37,7 @@ func newAppAttempt(ctx context.Context, s *appStream, d *appv1.Delivery) *appAtt
 
 func appDelivery(in *appv1.Delivery) Delivery {
 	d := Delivery{
-		Job:  Job{ID: in.GetMessageId(), Payload: in.GetPayload(), Headers: make(map[string]string, len(in.GetHeaders()))},
+		ID: in.GetMessageId(), Payload: in.GetPayload(), Headers: make(map[string]string, len(in.GetHeaders())),
 		Flow: in.GetFlow(), Attempt: int(in.GetAttempt()), LastAttempt: in.GetLastAttempt(), Redelivered: in.GetRedelivered(),
 		Sequence: in.GetStoreSequence(), Checkpoint: in.GetCheckpoint(),
 	}

@@ -17,7 +17,7 @@ type mail struct {
 func echo[T any](_ context.Context, in T) (T, error) { return in, nil }
 
 func runTask(t *testing.T, task AnyTask, name, payload string) JobRun {
-	return RunJob(t.Context(), Tasks(task), Delivery{Job: Job{Headers: map[string]string{"ce-type": name}, Payload: []byte(payload)}})
+	return RunJob(t.Context(), Tasks(task), Delivery{Headers: map[string]string{"ce-type": name}, Payload: []byte(payload)})
 }
 
 func TestDefaultIDsRiseWithTheTime(t *testing.T) {
@@ -57,7 +57,7 @@ func TestAWrapperTellsHowATaskEnded(t *testing.T) {
 				err := tasks(ctx, d)
 				got = seen{CurrentJob(ctx).LastAttempt, errors.Is(err, ErrRejected), errors.Is(err, ErrDelayed)}
 				return err
-			}, Delivery{Attempt: c.attempt, Job: Job{Headers: map[string]string{"ce-type": "charge"}, Payload: []byte(c.payload)}})
+			}, Delivery{Attempt: c.attempt, Headers: map[string]string{"ce-type": "charge"}, Payload: []byte(c.payload)})
 			equal(t, got, c.want)
 			equal(t, run.Outcome, c.outcome)
 		})

@@ -63,7 +63,7 @@ func (o *observation) deleteFlow(finalizer string) {
 
 // addSource gives the flow the source "in" with one condition.
 func (o *observation) addSource(kind string, status metav1.ConditionStatus, reason string) {
-	source := &v1alpha1.JobSource{ObjectMeta: metav1.ObjectMeta{Name: "in"}}
+	source := &v1alpha1.JobSource{Name: "in"}
 	source.Status.Conditions = []metav1.Condition{{Type: kind, Status: status, Reason: reason, Message: "cause"}}
 	p := flowstate.New(reason, "cause", "")
 	if kind != v1alpha1.ConditionReady {

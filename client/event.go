@@ -42,9 +42,10 @@ func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
 		return Event{}, err
 	}
 	defer response.Body.Close()
-	e := Event{Attributes: map[string]string{}, Submission: Submission{
+	e := Event{
+		Attributes:  map[string]string{},
 		ContentType: response.Header.Get("Content-Type"), NotBefore: job.NotBefore, Expires: job.Expires, Priority: job.Priority, Key: job.Key,
-	}}
+	}
 	if e.Payload, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes)); err != nil {
 		return Event{}, connectionLost(f.name, err)
 	}

@@ -133,7 +133,7 @@ func (a *Authority) createSecret(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: a.key.Namespace, Name: a.key.Name}, Type: corev1.SecretTypeTLS, Data: data}
+	secret := &corev1.Secret{Namespace: a.key.Namespace, Name: a.key.Name, Type: corev1.SecretTypeTLS, Data: data}
 	metav1.SetMetaDataAnnotation(&secret.ObjectMeta, annotationPhase, string(ring.phase()))
 	usermetadata.Inherit(secret, a.Inherited)
 	switch err := a.client.Create(ctx, secret); {

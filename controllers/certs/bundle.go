@@ -16,7 +16,7 @@ import (
 
 // emptyBundle returns the namespace's bundle ConfigMap with only its name set.
 func emptyBundle(namespace string) *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: runtimeconfig.CAConfigMapName}}
+	return &corev1.ConfigMap{Namespace: namespace, Name: runtimeconfig.CAConfigMapName}
 }
 
 // ensureBundle writes two lists of roots into the namespace's bundle, given the data of its Secret.

@@ -373,7 +373,7 @@ func TestALostSecretKeepsTrust(t *testing.T) {
 	former := f.manager.Issuers["corporate"]
 	f.manager.Issuers["corporate"] = newCA(t, f.clock.Now().Add(time.Minute))
 	f.manager.Mute = true
-	if err := f.c.Delete(t.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: runtimeconfig.TLSSecretName}}); err != nil {
+	if err := f.c.Delete(t.Context(), &corev1.Secret{Namespace: "media", Name: runtimeconfig.TLSSecretName}); err != nil {
 		t.Fatal(err)
 	}
 	for range 300 {

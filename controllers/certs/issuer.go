@@ -237,7 +237,7 @@ func (i *Issuer) cachedSecret(ctx context.Context, namespace string) (*corev1.Se
 // writeSecret creates the Secret or patches data into it; a nil value removes its key. The patch
 // names no other keys, so the flows and pools of a namespace never overwrite each other's entries.
 func (i *Issuer) writeSecret(ctx context.Context, key client.ObjectKey, exists bool, data map[string][]byte) error {
-	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}}
+	secret := &corev1.Secret{Namespace: key.Namespace, Name: key.Name}
 	children.Mark(secret)
 	if !exists {
 		secret.Data = data

@@ -14,7 +14,6 @@ import (
 	"github.com/go-logr/logr/funcr"
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	certutil "k8s.io/client-go/util/cert"
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -26,7 +25,7 @@ import (
 )
 
 func authoritySecret() *corev1.Secret {
-	return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: authorityKey.Namespace, Name: authorityKey.Name}}
+	return &corev1.Secret{Namespace: authorityKey.Namespace, Name: authorityKey.Name}
 }
 
 func TestLostAuthorityIsWrittenAgainInSeconds(t *testing.T) {

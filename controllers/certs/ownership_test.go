@@ -8,7 +8,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/controllers/children"
@@ -42,7 +41,7 @@ func TestAForeignSecretIsLeftAlone(t *testing.T) {
 			if tc.uncached {
 				issuer.Keeper.Client = emptyCache{c}
 			}
-			before := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: runtimeconfig.TLSSecretName, Labels: tc.labels}, Data: tc.data}
+			before := &corev1.Secret{Namespace: "media", Name: runtimeconfig.TLSSecretName, Labels: tc.labels, Data: tc.data}
 			if err := c.Create(t.Context(), before); err != nil {
 				t.Fatal(err)
 			}

@@ -44,7 +44,7 @@ func (p *Publisher) SetupWithManager(mgr ctrl.Manager, options controller.Option
 	subscribers := p.Issuer.Subscribers
 	atStart := source.Func(func(_ context.Context, queue workqueue.TypedRateLimitingInterface[reconcile.Request]) error {
 		for _, namespace := range append([]string{subscribers.Home}, subscribers.Watched...) {
-			queue.Add(reconcile.Request{NamespacedName: client.ObjectKey{Name: namespace}})
+			queue.Add(reconcile.Request{Name: namespace})
 		}
 		return nil
 	})
@@ -63,7 +63,7 @@ func namespaceOfBundle(_ context.Context, obj client.Object) []reconcile.Request
 	if obj.GetName() != runtimeconfig.CAConfigMapName {
 		return nil
 	}
-	return []reconcile.Request{{NamespacedName: client.ObjectKey{Name: obj.GetNamespace()}}}
+	return []reconcile.Request{{Name: obj.GetNamespace()}}
 }
 
 // Reconcile publishes or withdraws the bundle of one namespace.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/events"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -35,7 +34,7 @@ func newPublisherFixture(t *testing.T, subscribers Subscribers) *publisherFixtur
 	p.issuer.Subscribers = &subscribers
 	p.publisher = &Publisher{Issuer: p.issuer, Direct: p.c, Recorder: p.recorder}
 	for _, name := range publishingNamespaces {
-		p.must(p.c.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}))
+		p.must(p.c.Create(t.Context(), &corev1.Namespace{Name: name}))
 	}
 	p.labelFront(map[string]string{v1alpha1.LabelCAFrom: "media"})
 	return p
@@ -50,14 +49,14 @@ func (p *publisherFixture) must(err error) {
 
 func (p *publisherFixture) labelFront(labels map[string]string) {
 	p.t.Helper()
-	p.must(p.c.Update(p.t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "front", Labels: labels}}))
+	p.must(p.c.Update(p.t.Context(), &corev1.Namespace{Name: "front", Labels: labels}))
 }
 
 // publish reconciles every namespace and returns those that have a bundle.
 func (p *publisherFixture) publish() (namespaces []string) {
 	p.t.Helper()
 	for _, name := range publishingNamespaces {
-		_, err := p.publisher.Reconcile(p.t.Context(), ctrl.Request{NamespacedName: client.ObjectKey{Name: name}})
+		_, err := p.publisher.Reconcile(p.t.Context(), ctrl.Request{Name: name})
 		p.must(err)
 		if len(p.rootNames(name)) > 0 {
 			namespaces = append(namespaces, name)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	certutil "k8s.io/client-go/util/cert"
 	"k8s.io/utils/clock"
@@ -60,7 +59,7 @@ func (s *Separate) Ensure(ctx context.Context) (wrote bool, err error) {
 		return false, err
 	}
 	ring, now := s.Authority.keyring(), s.Clock.Now()
-	desired := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: s.Secret.Namespace, Name: s.Secret.Name}, Type: corev1.SecretTypeTLS}
+	desired := &corev1.Secret{Namespace: s.Secret.Namespace, Name: s.Secret.Name, Type: corev1.SecretTypeTLS}
 	if desired.Data, err = s.desiredData(observed.Data, ring, now); err != nil {
 		return false, err
 	}

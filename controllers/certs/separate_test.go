@@ -11,7 +11,6 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	certutil "k8s.io/client-go/util/cert"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -105,7 +104,7 @@ func TestASeparateCertificate(t *testing.T) {
 func TestASecretOfSomebodyElseIsLeftAlone(t *testing.T) {
 	c, clock := newClientAndClock(t)
 	theirs := &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Namespace: separateKey.Namespace, Name: separateKey.Name}, Data: map[string][]byte{"password": []byte("x")},
+		Namespace: separateKey.Namespace, Name: separateKey.Name, Data: map[string][]byte{"password": []byte("x")},
 	}
 	if err := c.Create(t.Context(), theirs); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
@@ -30,7 +29,7 @@ func Watch(suffix string, all handler.MapFunc) handler.EventHandler {
 			}
 			for _, entry := range changedEntries(before.Data, after.Data) {
 				if name, hasSuffix := strings.CutSuffix(entry, suffix); hasSuffix {
-					queue.Add(reconcile.Request{NamespacedName: types.NamespacedName{Namespace: after.Namespace, Name: name}})
+					queue.Add(reconcile.Request{Namespace: after.Namespace, Name: name})
 				}
 			}
 		},

@@ -7,8 +7,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
@@ -17,14 +15,14 @@ import (
 
 func TestAChangedEntryConcernsItsOwnerAlone(t *testing.T) {
 	secret := func(data map[string][]byte) *corev1.Secret {
-		return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "workpulling-tls"}, Data: data}
+		return &corev1.Secret{Namespace: "shop", Name: "workpulling-tls", Data: data}
 	}
 	text := func(s string) []byte { return []byte(s) }
 	two := map[string][]byte{"a-worker.crt": text("1"), "a-worker.key": text("1"), "b-worker.crt": text("1"), "c-producer.crt": text("1")}
 	everybody := []string{"a", "b"}
 	handler := Watch("-worker", func(context.Context, client.Object) (all []reconcile.Request) {
 		for _, name := range everybody {
-			all = append(all, reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "shop", Name: name}})
+			all = append(all, reconcile.Request{Namespace: "shop", Name: name})
 		}
 		return all
 	})

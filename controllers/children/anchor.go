@@ -74,10 +74,10 @@ func (k Keeper) SweepAnchor(ctx context.Context, a Anchor, kind client.Object) e
 }
 
 func (a Anchor) configMap(suffix string) *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
+	return &corev1.ConfigMap{
 		Namespace: a.owner.Namespace, Name: a.owner.Name + "-" + a.role + "-" + suffix,
 		Labels: map[string]string{LabelManagedBy: ManagedBy, v1alpha1.LabelRole: a.role, v1alpha1.LabelAnchorOf: a.owner.Name},
-	}}
+	}
 }
 
 func (a Anchor) read(ctx context.Context, from client.Reader) (anchor, marker *corev1.ConfigMap, err error) {

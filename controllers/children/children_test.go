@@ -17,9 +17,9 @@ import (
 
 func configMap(owner types.UID, data string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "x", OwnerReferences: []metav1.OwnerReference{
+		Namespace: "media", Name: "x", OwnerReferences: []metav1.OwnerReference{
 			{APIVersion: "v1", Kind: "Pod", Name: "p", UID: owner, Controller: ptr.To(true)},
-		}},
+		},
 		Data: map[string]string{"config.json": data},
 	}
 }

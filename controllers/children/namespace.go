@@ -6,14 +6,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 // Terminating says whether a namespace is being deleted, to those who may not look at namespaces: one that is takes no new object. The
 // question stores nothing; direct is a client without a cache, since nothing is there to be read again.
 func Terminating(ctx context.Context, direct client.Client, namespace string) (bool, error) {
-	probe := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "workpulling-"}}
+	probe := &corev1.ConfigMap{Namespace: namespace, GenerateName: "workpulling-"}
 	err := direct.Create(ctx, probe, client.DryRunAll)
 	switch {
 	case NamespaceTerminating(err):

@@ -46,9 +46,9 @@ func TestAdopt(t *testing.T) {
 			if !tc.stale {
 				seen = b.Obj()
 			}
-			child := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "x", Labels: map[string]string{
+			child := &corev1.ConfigMap{Namespace: "media", Name: "x", Labels: map[string]string{
 				LabelManagedBy: ManagedBy, v1alpha1.LabelRole: v1alpha1.RoleProducer, v1alpha1.LabelFlow: "orders",
-			}}}
+			}}
 			if tc.edit != nil {
 				tc.edit(child)
 			}

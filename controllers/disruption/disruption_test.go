@@ -28,7 +28,7 @@ func TestDisplaced(t *testing.T) {
 			{Type: corev1.NodeReady, Status: corev1.ConditionFalse, Message: message, LastTransitionTime: began},
 		}}}
 	}
-	disrupted, deleted := tainted("karpenter.sh/disrupted"), corev1.Node{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: &began}}
+	disrupted, deleted := tainted("karpenter.sh/disrupted"), corev1.Node{DeletionTimestamp: &began}
 	all := []corev1.Toleration{{Operator: corev1.TolerationOpExists}}
 	for name, tc := range map[string]struct {
 		node         corev1.Node
@@ -83,8 +83,8 @@ func TestWentDown(t *testing.T) {
 func TestDrainsVoluntarily(t *testing.T) {
 	pod := func(why string, deleted *metav1.Time, conditions ...corev1.PodCondition) corev1.Pod {
 		return corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{v1alpha1.AnnotationDraining: why}, DeletionTimestamp: deleted},
-			Status:     corev1.PodStatus{Conditions: conditions},
+			Annotations: map[string]string{v1alpha1.AnnotationDraining: why}, DeletionTimestamp: deleted,
+			Status: corev1.PodStatus{Conditions: conditions},
 		}
 	}
 	evicted := corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue}

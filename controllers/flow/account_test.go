@@ -26,7 +26,7 @@ func TestASilentProducerWithRevokedTokensIsReplacedOnlyWithoutLoss(t *testing.T)
 	} {
 		o := &observation{
 			flow:    builders.MakeFlow("orders", "shop").Obj(),
-			claim:   &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: c.claimDeleted}},
+			claim:   &corev1.PersistentVolumeClaim{DeletionTimestamp: c.claimDeleted},
 			revoked: []corev1.Pod{{Status: corev1.PodStatus{ContainerStatuses: c.containers}}},
 		}
 		o.flow.Spec.Queue.Type = c.queue

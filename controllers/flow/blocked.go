@@ -67,9 +67,10 @@ func (r *Reconciler) tryPod(ctx context.Context, set *appsv1.StatefulSet, name s
 	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	pod.Namespace, pod.Name = set.Namespace, name
 	for _, claim := range set.Spec.VolumeClaimTemplates {
-		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: claim.Name, VolumeSource: corev1.VolumeSource{
+		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{
+			Name:                  claim.Name,
 			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim.Name + "-" + pod.Name},
-		}})
+		})
 	}
 	if err := client.IgnoreAlreadyExists(r.Direct.Create(ctx, pod, client.DryRunAll)); err != nil {
 		return podhealth.Refusal(err, pod)

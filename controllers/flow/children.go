@@ -136,13 +136,11 @@ func roleBinding(flow *v1alpha1.WorkPullingFlow) *rbacv1.RoleBinding {
 // of a namespace, so the finalizer removes it.
 func clusterRoleBinding(flow *v1alpha1.WorkPullingFlow, clusterRole string) *rbacv1.ClusterRoleBinding {
 	return &rbacv1.ClusterRoleBinding{
-		ObjectMeta: metav1.ObjectMeta{
-			Name:        fmt.Sprintf("workpulling:%s:%s", flow.Namespace, flow.Name),
-			Labels:      podbuilder.ProducerLabels(flow),
-			Annotations: map[string]string{annotationNamespace: flow.Namespace},
-		},
-		RoleRef:  rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: clusterRole},
-		Subjects: subjects(flow),
+		Name:        fmt.Sprintf("workpulling:%s:%s", flow.Namespace, flow.Name),
+		Labels:      podbuilder.ProducerLabels(flow),
+		Annotations: map[string]string{annotationNamespace: flow.Namespace},
+		RoleRef:     rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: clusterRole},
+		Subjects:    subjects(flow),
 	}
 }
 

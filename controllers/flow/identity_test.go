@@ -7,7 +7,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -17,9 +16,9 @@ import (
 
 func claimOf(queueID string) *corev1.PersistentVolumeClaim {
 	return &corev1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{UID: "c2", Annotations: map[string]string{v1alpha1.AnnotationQueueID: queueID}},
-		Spec:       corev1.PersistentVolumeClaimSpec{VolumeName: "pv-2"},
-		Status:     corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimBound},
+		UID: "c2", Annotations: map[string]string{v1alpha1.AnnotationQueueID: queueID},
+		Spec:   corev1.PersistentVolumeClaimSpec{VolumeName: "pv-2"},
+		Status: corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimBound},
 	}
 }
 

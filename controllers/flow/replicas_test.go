@@ -16,7 +16,6 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/events"
@@ -288,7 +287,7 @@ func TestALostPodIsReplacedOnce(t *testing.T) {
 				Delete: func(context.Context, client.WithWatch, client.Object, ...client.DeleteOption) error { return tc.answer },
 			}).Build()}
 			o := &observation{flow: builders.MakeFlow("orders", "shop").Obj(), lost: []corev1.Pod{{
-				ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders-producer-0", UID: "p"}, Spec: corev1.PodSpec{NodeName: "away"},
+				Namespace: "shop", Name: "orders-producer-0", UID: "p", Spec: corev1.PodSpec{NodeName: "away"},
 			}}}
 			if err := r.replaceLost(t.Context(), o); err != nil {
 				t.Error(err)

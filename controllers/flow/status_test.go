@@ -28,11 +28,11 @@ import (
 )
 
 func statefulSet(annotations map[string]string) *appsv1.StatefulSet {
-	return &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}}
+	return &appsv1.StatefulSet{Annotations: annotations}
 }
 
 func podWith(ready bool) *corev1.Pod {
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders-producer-0", UID: "pod"}}
+	pod := &corev1.Pod{Namespace: "shop", Name: "orders-producer-0", UID: "pod"}
 	status := corev1.ConditionFalse
 	if ready {
 		status = corev1.ConditionTrue
@@ -645,7 +645,7 @@ func TestLackOfMemorySaysHowARaisedLimitTakesEffect(t *testing.T) {
 
 func TestStorage(t *testing.T) {
 	class := func(name, provisioner string, isDefault bool) storagev1.StorageClass {
-		c := storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Provisioner: provisioner}
+		c := storagev1.StorageClass{Name: name, Provisioner: provisioner}
 		if isDefault {
 			c.Annotations = map[string]string{annotationDefaultClass: "true"}
 		}
@@ -672,9 +672,10 @@ func TestStorage(t *testing.T) {
 
 func TestNewestDefaultStorageClassWins(t *testing.T) {
 	class := func(name, annotation string, created int64) storagev1.StorageClass {
-		return storagev1.StorageClass{Provisioner: name, ObjectMeta: metav1.ObjectMeta{
-			Name: name, CreationTimestamp: metav1.Unix(created, 0), Annotations: map[string]string{annotation: "true"},
-		}}
+		return storagev1.StorageClass{
+			Provisioner: name,
+			Name:        name, CreationTimestamp: metav1.Unix(created, 0), Annotations: map[string]string{annotation: "true"},
+		}
 	}
 	classes := []storagev1.StorageClass{
 		class("a-older", annotationDefaultClass, 1), class("c-later-name", annotationDefaultClass, 2),

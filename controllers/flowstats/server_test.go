@@ -31,11 +31,11 @@ import (
 )
 
 func producerPod(flow string) *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+	return &corev1.Pod{
 		Namespace: "media", Name: flow + "-producer-0", UID: "uid-1",
 		Labels:          map[string]string{v1alpha1.LabelRole: v1alpha1.RoleProducer, v1alpha1.LabelFlow: flow},
 		OwnerReferences: []metav1.OwnerReference{{Kind: "StatefulSet", Name: flow + "-producer", Controller: ptr.To(true)}},
-	}}
+	}
 }
 
 // fakeAPIServer answers a review of the token "good" with answer, and authenticates no other.

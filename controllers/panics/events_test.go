@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 	cachetesting "k8s.io/client-go/tools/cache/testing"
 	"k8s.io/client-go/util/workqueue"
@@ -16,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
-func pod(name string) *corev1.Pod { return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}} }
+func pod(name string) *corev1.Pod { return &corev1.Pod{Name: name} }
 
 func nameOrPanic(object any) string {
 	name := object.(*corev1.Pod).Name
@@ -55,7 +54,7 @@ func TestAPanicOfAMapFunctionDropsOneEvent(t *testing.T) {
 	queue := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[reconcile.Request]())
 	defer queue.ShutDown()
 	h := Enqueue(func(_ context.Context, o client.Object) []reconcile.Request {
-		return []reconcile.Request{{NamespacedName: client.ObjectKey{Name: nameOrPanic(o)}}}
+		return []reconcile.Request{{Name: nameOrPanic(o)}}
 	})
 	for _, name := range []string{"bad", "good"} {
 		h.Generic(t.Context(), event.GenericEvent{Object: pod(name)}, queue)

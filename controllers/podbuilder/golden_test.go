@@ -49,8 +49,8 @@ func TestGolden(t *testing.T) {
 			flow := withQueue(makeFlow(), v1alpha1.QueuePostgreSQL)
 			flow.Spec.Queue.PostgreSQL.CASecretRef = v1alpha1.CASecretRef{Name: "thumbnails-ca", Key: "ca.crt"}
 			flow.Spec.Producer.Template = &corev1.PodTemplateSpec{
-				ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"team": "images"}},
-				Spec:       corev1.PodSpec{NodeSelector: map[string]string{"disk": "ssd"}, PriorityClassName: "high"},
+				Labels: map[string]string{"team": "images"},
+				Spec:   corev1.PodSpec{NodeSelector: map[string]string{"disk": "ssd"}, PriorityClassName: "high"},
 			}
 			return ProducerStatefulSet(flow, image, corev1.ReadWriteOnce)
 		},
@@ -88,7 +88,7 @@ func TestGolden(t *testing.T) {
 
 func makePool() *v1alpha1.WorkerPool {
 	return &v1alpha1.WorkerPool{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "resize", UID: "7a0b6f0e-6d2c-4a57-9a55-000000000001"},
+		Namespace: "media", Name: "resize", UID: "7a0b6f0e-6d2c-4a57-9a55-000000000001",
 		Spec: v1alpha1.WorkerPoolSpec{
 			Flows:    []string{"thumbnails"},
 			Replicas: ptr.To[int32](3),
@@ -147,7 +147,7 @@ func TestHookOfAnUnknownPort(t *testing.T) {
 
 func makeFlow() *v1alpha1.WorkPullingFlow {
 	return &v1alpha1.WorkPullingFlow{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "thumbnails", UID: "7a0b6f0e-6d2c-4a57-9a55-000000000002"},
+		Namespace: "media", Name: "thumbnails", UID: "7a0b6f0e-6d2c-4a57-9a55-000000000002",
 		Spec: v1alpha1.WorkPullingFlowSpec{
 			Queue:   v1alpha1.QueueSpec{Type: v1alpha1.QueueLocal},
 			Runtime: v1alpha1.ProducerRuntimeSpec{Resources: resources()},
@@ -157,7 +157,7 @@ func makeFlow() *v1alpha1.WorkPullingFlow {
 
 func makeSource() *v1alpha1.JobSource {
 	return &v1alpha1.JobSource{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "uploads"},
+		Namespace: "media", Name: "uploads",
 		Spec: v1alpha1.JobSourceSpec{
 			Flow: "thumbnails", RabbitMQ: v1alpha1.RabbitMQSourceSpec{Queue: "uploads"},
 			CredentialsSecretRef:       v1alpha1.CredentialsSecretRef{Name: "broker", URLKey: "uri"},
@@ -170,8 +170,8 @@ func makeSource() *v1alpha1.JobSource {
 func withProducerApp(flow *v1alpha1.WorkPullingFlow) *v1alpha1.WorkPullingFlow {
 	flow.Spec.Queue.Local = &v1alpha1.LocalQueueSpec{Size: resource.MustParse("1Gi"), StorageClassName: ptr.To("fast")}
 	flow.Spec.Producer.Template = &corev1.PodTemplateSpec{
-		ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"team": "images"}},
-		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "upload", Image: "example.com/upload:1", SecurityContext: appSecurity()}}},
+		Labels: map[string]string{"team": "images"},
+		Spec:   corev1.PodSpec{Containers: []corev1.Container{{Name: "upload", Image: "example.com/upload:1", SecurityContext: appSecurity()}}},
 	}
 	return flow
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -52,7 +51,7 @@ func TestOwnResourcesWinOverTheOperators(t *testing.T) {
 		"both":           {operator: ptr.To(limit("1")), own: limit("2"), want: limit("2")},
 		"an empty field": {operator: ptr.To(limit("1")), own: none, want: none},
 	} {
-		b := Builder{Options: Options{Resources: tc.operator}}
+		b := Builder{Resources: tc.operator}
 		for role, spec := range build(t, b, corev1.PodSpec{}, v1alpha1.WorkerRuntimeSpec{Resources: tc.own}) {
 			for _, c := range spec.InitContainers {
 				if diff := cmp.Diff(tc.want, c.Resources); diff != "" {
@@ -64,7 +63,7 @@ func TestOwnResourcesWinOverTheOperators(t *testing.T) {
 }
 
 func TestOwnVariablesWinOverTheOperators(t *testing.T) {
-	b := Builder{Options: Options{Env: []corev1.EnvVar{{Name: "A", Value: "operator"}, {Name: "B", Value: "operator"}}}}
+	b := Builder{Env: []corev1.EnvVar{{Name: "A", Value: "operator"}, {Name: "B", Value: "operator"}}}
 	own := v1alpha1.WorkerRuntimeSpec{Env: []corev1.EnvVar{{Name: "A", Value: "$(B)"}}}
 	want := append(environment(), b.Env[1], own.Env[0])
 	for role, spec := range build(t, b, corev1.PodSpec{}, own) {
@@ -86,7 +85,7 @@ func TestRuntimePullSecretsTakeNoneFromTheApp(t *testing.T) {
 		"the template's":    {[]string{"runtime"}, secrets{{Name: "app"}}, secrets{{Name: "app"}, {Name: "runtime"}}},
 		"named twice":       {[]string{"runtime"}, secrets{{Name: "runtime"}}, secrets{{Name: "runtime"}}},
 	} {
-		b := Builder{Options: Options{PullSecrets: tc.runtime}, AccountPullSecrets: secrets{{Name: "account"}}}
+		b := Builder{PullSecrets: tc.runtime, AccountPullSecrets: secrets{{Name: "account"}}}
 		for role, spec := range build(t, b, corev1.PodSpec{ImagePullSecrets: tc.template}, v1alpha1.WorkerRuntimeSpec{}) {
 			if diff := cmp.Diff(tc.want, spec.ImagePullSecrets); diff != "" {
 				t.Errorf("%s: %s (-want +got):\n%s", name, role, diff)
@@ -96,7 +95,7 @@ func TestRuntimePullSecretsTakeNoneFromTheApp(t *testing.T) {
 }
 
 func TestPodsAreSpreadByHostAloneWithoutZones(t *testing.T) {
-	for role, spec := range build(t, Builder{Options: Options{NoZones: true}}, corev1.PodSpec{}, v1alpha1.WorkerRuntimeSpec{}) {
+	for role, spec := range build(t, Builder{NoZones: true}, corev1.PodSpec{}, v1alpha1.WorkerRuntimeSpec{}) {
 		if got := spec.TopologySpreadConstraints; len(got) != 1 || got[0].TopologyKey != corev1.LabelHostname {
 			t.Errorf("%s: %v", role, got)
 		}
@@ -122,7 +121,7 @@ func TestRuntimeTakesThePodsUserUnlessItIsRoot(t *testing.T) {
 
 func TestLocalQueueStaysWithTheOwnerOfItsFiles(t *testing.T) {
 	claim := func(user string) *corev1.PersistentVolumeClaim {
-		return &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{AnnotationVolumeUser: user}}}
+		return &corev1.PersistentVolumeClaim{Annotations: map[string]string{AnnotationVolumeUser: user}}
 	}
 	// A zero id is an absent one.
 	type result struct {
@@ -165,7 +164,7 @@ func TestLocalQueueStaysWithTheOwnerOfItsFiles(t *testing.T) {
 }
 
 func TestOnlyAMemoryProducerBlocksNodeAutoscalers(t *testing.T) {
-	b := Builder{Options: Options{EvictionHints: true}}
+	b := Builder{EvictionHints: true}
 	for _, kind := range []v1alpha1.QueueType{v1alpha1.QueueLocal, v1alpha1.QueuePostgreSQL} {
 		template := producerOf(t, b, withQueue(makeFlow(), kind))
 		var emptyDirs []string

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/internal/mesh"
@@ -18,7 +17,7 @@ import (
 func annotatedPods(t *testing.T, annotations map[string]string) map[string]corev1.PodTemplateSpec {
 	t.Helper()
 	pool, flow, source := makePool(), makeFlow(), makeSource()
-	template := &corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}}
+	template := &corev1.PodTemplateSpec{Annotations: annotations}
 	pool.Spec.Template.Annotations, flow.Spec.Producer.Template, source.Spec.Template = annotations, template, template
 	pool.Spec.Handler.HTTP, pool.Spec.Handler.Command = nil, &v1alpha1.CommandHandlerSpec{Argv: []string{"resize"}}
 	b := Builder{Image: image}

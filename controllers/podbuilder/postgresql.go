@@ -21,9 +21,9 @@ const serverCAFile = runtimeconfig.ReservedPrefix + "server-ca.crt"
 func queueVolume(queue v1alpha1.PostgreSQLQueueSpec) corev1.Volume {
 	connection, ca := queue.ConnectionSecretRef, queue.CASecretRef
 	if ca.Name == "" {
-		return corev1.Volume{Name: volumeQueue, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
+		return corev1.Volume{Name: volumeQueue, Secret: &corev1.SecretVolumeSource{
 			SecretName: connection.Name, DefaultMode: ptr.To[int32](0o444), Optional: ptr.To(true),
-		}}}
+		}}
 	}
 	// The authority's private key may be in the same Secret.
 	return secretsVolume(volumeQueue, secretFiles(connection.Name),
@@ -33,14 +33,15 @@ func queueVolume(queue v1alpha1.PostgreSQLQueueSpec) corev1.Volume {
 // secretFiles projects items, or else all keys, of a Secret that may be missing.
 func secretFiles(name string, items ...corev1.KeyToPath) corev1.VolumeProjection {
 	return corev1.VolumeProjection{Secret: &corev1.SecretProjection{
-		LocalObjectReference: corev1.LocalObjectReference{Name: name}, Items: items, Optional: ptr.To(true),
+		Name: name, Items: items, Optional: ptr.To(true),
 	}}
 }
 
 func secretsVolume(name string, secrets ...corev1.VolumeProjection) corev1.Volume {
-	return corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{
+	return corev1.Volume{
+		Name:      name,
 		Projected: &corev1.ProjectedVolumeSource{Sources: secrets, DefaultMode: ptr.To[int32](0o444)},
-	}}
+	}
 }
 
 // verifyServer returns the libpq variables that make caSecretRef the default of the connection

@@ -29,7 +29,7 @@ func TestAFailedProbeDoesNotWaitForTheLongestJob(t *testing.T) {
 		"a shorter pod grace": {pod: new(int64(5))},
 	} {
 		pool := makePool()
-		probe := &corev1.Probe{TerminationGracePeriodSeconds: tc.probe, ProbeHandler: corev1.ProbeHandler{GRPC: &corev1.GRPCAction{Port: 81}}}
+		probe := &corev1.Probe{TerminationGracePeriodSeconds: tc.probe, GRPC: &corev1.GRPCAction{Port: 81}}
 		spec := &pool.Spec.Template.Spec
 		spec.TerminationGracePeriodSeconds, spec.Containers[0].LivenessProbe, spec.Containers[0].StartupProbe = tc.pod, probe, probe
 		pod, err := WorkerPod(pool, image, "worker")

@@ -60,17 +60,15 @@ func (b Builder) ProducerStatefulSet(flow *v1alpha1.WorkPullingFlow) (*appsv1.St
 		return nil, err
 	}
 	set := &appsv1.StatefulSet{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: flow.Namespace,
-			Name:      runtimeconfig.ProducerName(flow.Name),
-			Labels:    ProducerLabels(flow),
-			Annotations: map[string]string{
-				v1alpha1.LabelRevision:             revision,
-				v1alpha1.AnnotationRuntimeRevision: runtimeRevision,
-				AnnotationTemplateHash:             templateHash,
-			},
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(flow, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkPullingFlow))},
+		Namespace: flow.Namespace,
+		Name:      runtimeconfig.ProducerName(flow.Name),
+		Labels:    ProducerLabels(flow),
+		Annotations: map[string]string{
+			v1alpha1.LabelRevision:             revision,
+			v1alpha1.AnnotationRuntimeRevision: runtimeRevision,
+			AnnotationTemplateHash:             templateHash,
 		},
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(flow, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkPullingFlow))},
 		Spec: appsv1.StatefulSetSpec{
 			Replicas:    ptr.To(flow.ProducerReplicas()),
 			ServiceName: runtimeconfig.ProducerName(flow.Name),
@@ -95,7 +93,7 @@ func (b Builder) ProducerStatefulSet(flow *v1alpha1.WorkPullingFlow) (*appsv1.St
 
 func (v Volume) claimTemplate(flow *v1alpha1.WorkPullingFlow, pod *corev1.PodSpec) corev1.PersistentVolumeClaim {
 	claim := corev1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{Name: runtimeconfig.VolumeData, Labels: ProducerLabels(flow)},
+		Name: runtimeconfig.VolumeData, Labels: ProducerLabels(flow),
 		Spec: corev1.PersistentVolumeClaimSpec{
 			AccessModes: []corev1.PersistentVolumeAccessMode{v.AccessMode},
 			Resources:   corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: flow.Spec.Queue.VolumeSize()}},
@@ -143,7 +141,7 @@ func (b Builder) producerTemplate(flow *v1alpha1.WorkPullingFlow, rt Runtime) co
 		rt.user = runtimeUser(spec)
 		// What the runtime keeps for a restart of its container, out of the app's reach.
 		mounts = append(mounts, corev1.VolumeMount{Name: volumeState, MountPath: runtimeconfig.DataDir})
-		spec.Volumes = append(spec.Volumes, corev1.Volume{Name: volumeState, VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}})
+		spec.Volumes = append(spec.Volumes, corev1.Volume{Name: volumeState, EmptyDir: &corev1.EmptyDirVolumeSource{}})
 	}
 	if flow.Spec.Queue.IsShared() {
 		mounts = append(mounts, corev1.VolumeMount{Name: volumeQueue, MountPath: runtimeconfig.QueueDir, ReadOnly: true})

@@ -147,9 +147,9 @@ func forbidsSeccomp(annotations map[string]string) bool {
 
 func probe(path string, periodSeconds, failures int32) *corev1.Probe {
 	return &corev1.Probe{
-		ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
+		HTTPGet: &corev1.HTTPGetAction{
 			Path: path, Port: intstr.FromInt32(runtimeconfig.PortHealth), Scheme: corev1.URISchemeHTTP,
-		}},
+		},
 		PeriodSeconds:    periodSeconds,
 		TimeoutSeconds:   2,
 		SuccessThreshold: 1,
@@ -183,44 +183,44 @@ func addSocket(c *corev1.Container, path string) {
 // volumes are those of every pod that has the runtime in it.
 func volumes(configMap, tlsEntry string) []corev1.Volume {
 	return []corev1.Volume{
-		{Name: volumeConfig, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
-			LocalObjectReference: corev1.LocalObjectReference{Name: configMap}, DefaultMode: ptr.To[int32](0o444),
-		}}},
-		{Name: volumeCA, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
-			LocalObjectReference: corev1.LocalObjectReference{Name: runtimeconfig.CAConfigMapName}, DefaultMode: ptr.To[int32](0o444),
-		}}},
-		{Name: volumeTLS, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
+		{Name: volumeConfig, ConfigMap: &corev1.ConfigMapVolumeSource{
+			Name: configMap, DefaultMode: ptr.To[int32](0o444),
+		}},
+		{Name: volumeCA, ConfigMap: &corev1.ConfigMapVolumeSource{
+			Name: runtimeconfig.CAConfigMapName, DefaultMode: ptr.To[int32](0o444),
+		}},
+		{Name: volumeTLS, Secret: &corev1.SecretVolumeSource{
 			SecretName: runtimeconfig.TLSSecretName,
 			Items: []corev1.KeyToPath{
 				{Key: tlsEntry + runtimeconfig.TLSCertSuffix, Path: corev1.TLSCertKey},
 				{Key: tlsEntry + runtimeconfig.TLSKeySuffix, Path: corev1.TLSPrivateKeyKey},
 			},
 			DefaultMode: ptr.To[int32](0o444),
-		}}},
-		{Name: volumeToken, VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+		}},
+		{Name: volumeToken, Projected: &corev1.ProjectedVolumeSource{
 			Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
 				Audience: runtimeconfig.TokenAudience, ExpirationSeconds: ptr.To[int64](tokenSeconds), Path: "token",
 			}}},
 			DefaultMode: ptr.To[int32](0o444),
-		}}},
-		{Name: volumeRun, VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},
+		}},
+		{Name: volumeRun, EmptyDir: &corev1.EmptyDirVolumeSource{}},
 	}
 }
 
 // apiVolume is what a client of the API server needs. It is spelled out, instead of left to automounting, so that it can be mounted in
 // one container alone.
 func apiVolume() corev1.Volume {
-	return corev1.Volume{Name: volumeAPI, VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+	return corev1.Volume{Name: volumeAPI, Projected: &corev1.ProjectedVolumeSource{
 		Sources: []corev1.VolumeProjection{
 			{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{ExpirationSeconds: ptr.To[int64](tokenSeconds), Path: "token"}},
 			{ConfigMap: &corev1.ConfigMapProjection{
-				LocalObjectReference: corev1.LocalObjectReference{Name: "kube-root-ca.crt"},
-				Items:                []corev1.KeyToPath{{Key: "ca.crt", Path: "ca.crt"}},
+				Name:  "kube-root-ca.crt",
+				Items: []corev1.KeyToPath{{Key: "ca.crt", Path: "ca.crt"}},
 			}},
 			{DownwardAPI: &corev1.DownwardAPIProjection{Items: []corev1.DownwardAPIVolumeFile{{
 				Path: "namespace", FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: "metadata.namespace"},
 			}}}},
 		},
 		DefaultMode: ptr.To[int32](0o444),
-	}}}
+	}}
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	psapi "k8s.io/pod-security-admission/api"
 	"k8s.io/pod-security-admission/policy"
 
@@ -80,7 +79,7 @@ func pods(t *testing.T) map[string]corev1.PodTemplateSpec {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all[name] = corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: pod.Labels}, Spec: pod.Spec}
+		all[name] = corev1.PodTemplateSpec{Labels: pod.Labels, Spec: pod.Spec}
 	}
 	for name, flow := range map[string]*v1alpha1.WorkPullingFlow{
 		"producer-gateway": makeFlow(), "producer-with-app": withProducerApp(makeFlow()),

@@ -46,7 +46,7 @@ func (b Builder) SourceDeployment(source *v1alpha1.JobSource) (*appsv1.Deploymen
 		return nil, err
 	}
 	return &appsv1.Deployment{
-		ObjectMeta: metav1.ObjectMeta{Namespace: source.Namespace, Name: runtimeconfig.SourceName(source.Name), Labels: SourceLabels(source)},
+		Namespace: source.Namespace, Name: runtimeconfig.SourceName(source.Name), Labels: SourceLabels(source),
 		Spec: appsv1.DeploymentSpec{
 			Replicas: ptr.To[int32](1), RevisionHistoryLimit: ptr.To[int32](1),
 			Selector: &metav1.LabelSelector{MatchLabels: SourceLabels(source)},
@@ -103,7 +103,7 @@ func (b Builder) sourceTemplate(source *v1alpha1.JobSource, rt Runtime) corev1.P
 // templateFrom copies the user's template, which may be nil. Its annotations override the given
 // ones, and the given labels override its labels.
 func templateFrom(user *corev1.PodTemplateSpec, annotations, labels map[string]string) corev1.PodTemplateSpec {
-	template := corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{}, Annotations: annotations}}
+	template := corev1.PodTemplateSpec{Labels: map[string]string{}, Annotations: annotations}
 	if user != nil {
 		maps.Copy(template.Labels, user.Labels)
 		maps.Copy(template.Annotations, user.Annotations)

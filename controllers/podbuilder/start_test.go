@@ -12,7 +12,7 @@ func TestACommandStartsWithoutAnInitStepAndKeepsItsRevisions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pod, err := Builder{Image: "runtime", Options: Options{HookInstallsLauncher: true}}.WorkerPod(pool, "worker")
+	pod, err := Builder{Image: "runtime", HookInstallsLauncher: true}.WorkerPod(pool, "worker")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,14 +35,12 @@ func (b Builder) WorkerPod(pool *v1alpha1.WorkerPool, name string) (*corev1.Pod,
 	}
 	template := pool.Spec.Template.DeepCopy()
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace:       pool.Namespace,
-			Name:            name,
-			Labels:          map[string]string{},
-			Annotations:     mesh.DefaultAnnotations(template),
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
-		},
-		Spec: template.Spec,
+		Namespace:       pool.Namespace,
+		Name:            name,
+		Labels:          map[string]string{},
+		Annotations:     mesh.DefaultAnnotations(template),
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
+		Spec:            template.Spec,
 	}
 	maps.Copy(pod.Labels, template.Labels)
 	maps.Copy(pod.Labels, WorkerLabels(pool))
@@ -135,8 +133,8 @@ func addWorkerRuntime(spec *corev1.PodSpec, rt Runtime, pool *v1alpha1.WorkerPoo
 	spec.InitContainers = append(first, spec.InitContainers...)
 	spec.Volumes = append(spec.Volumes, volumes(ConfigName(pool), runtimeconfig.WorkerName(pool.Name))...)
 	spec.Volumes = append(spec.Volumes, apiVolume(),
-		corev1.Volume{Name: volumeBin, VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},
-		corev1.Volume{Name: volumeState, VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &stateLimit}}})
+		corev1.Volume{Name: volumeBin, EmptyDir: &corev1.EmptyDirVolumeSource{}},
+		corev1.Volume{Name: volumeState, EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &stateLimit}})
 	for i := range spec.Containers {
 		if err := wrapPreStop(&spec.Containers[i], pool.DrainTimeoutSeconds()); err != nil {
 			return err

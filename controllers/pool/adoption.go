@@ -29,7 +29,7 @@ func poolOfUncontrolled(_ context.Context, pod client.Object) []reconcile.Reques
 	if name == "" || metav1.GetControllerOfNoCopy(pod) != nil {
 		return nil
 	}
-	return []reconcile.Request{{NamespacedName: client.ObjectKey{Namespace: pod.GetNamespace(), Name: name}}}
+	return []reconcile.Request{{Namespace: pod.GetNamespace(), Name: name}}
 }
 
 // isWorker reports whether pod belongs to the pool, or will once it is adopted.

@@ -58,7 +58,7 @@ func poolOfAutoscaler(_ context.Context, o client.Object) []reconcile.Request {
 	if target.Kind != v1alpha1.KindWorkerPool {
 		return nil
 	}
-	return []reconcile.Request{{NamespacedName: client.ObjectKey{Namespace: o.GetNamespace(), Name: target.Name}}}
+	return []reconcile.Request{{Namespace: o.GetNamespace(), Name: target.Name}}
 }
 
 // scaledObjectOf returns the name of the ScaledObject from which KEDA has made the autoscaler, or "".

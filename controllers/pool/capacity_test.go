@@ -18,7 +18,7 @@ func TestShortage(t *testing.T) {
 		return v1alpha1.WorkerShortage{Since: ago(seconds), Workers: &workers}
 	}
 	unplaced := func(age int) Worker {
-		return Worker{Age: time.Duration(age) * time.Second, pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: ago(age)}}}
+		return Worker{Age: time.Duration(age) * time.Second, pod: &corev1.Pod{CreationTimestamp: ago(age)}}
 	}
 	waiting := func(age int, reason string) Worker {
 		w := unplaced(age)

@@ -31,11 +31,9 @@ func configOf(pool *v1alpha1.WorkerPool, document runtimeconfig.Worker, workers 
 		return nil, err
 	}
 	return &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: pool.Namespace, Name: podbuilder.ConfigName(pool), Labels: podbuilder.WorkerLabels(pool),
-			OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
-		},
-		Data: map[string]string{configKey: text},
+		Namespace: pool.Namespace, Name: podbuilder.ConfigName(pool), Labels: podbuilder.WorkerLabels(pool),
+		OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
+		Data:            map[string]string{configKey: text},
 	}, nil
 }
 

@@ -142,7 +142,7 @@ func TestCountsOutliveTheOperator(t *testing.T) {
 	}
 	s.r.Stats, s.r.started = flowstats.NewRegistry(s.clock, 10*time.Second), s.clock.Now()
 	wrote := len(s.writes)
-	result, err := s.r.Reconcile(t.Context(), reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "shop", Name: "packers"}})
+	result, err := s.r.Reconcile(t.Context(), reconcile.Request{Namespace: "shop", Name: "packers"})
 	if err != nil || len(s.writes) != wrote || result.RequeueAfter > reconnectGrace {
 		t.Errorf("a new operator writes %v, looks again in %s, error %v", s.writes[wrote:], result.RequeueAfter, err)
 	}

@@ -30,11 +30,9 @@ func revisionOf(pool *v1alpha1.WorkerPool, hash string) (*appsv1.ControllerRevis
 	labels := podbuilder.WorkerLabels(pool)
 	labels[v1alpha1.LabelRevision] = hash
 	revision := &appsv1.ControllerRevision{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: pool.Namespace, Name: pool.Name + "-" + hash, Labels: labels,
-			OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
-		},
-		Data: runtime.RawExtension{Raw: data},
+		Namespace: pool.Namespace, Name: pool.Name + "-" + hash, Labels: labels,
+		OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
+		Data:            runtime.RawExtension{Raw: data},
 	}
 	if cause, found := pool.Annotations[v1alpha1.AnnotationChangeCause]; found {
 		metav1.SetMetaDataAnnotation(&revision.ObjectMeta, v1alpha1.AnnotationChangeCause, cause)

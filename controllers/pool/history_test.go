@@ -227,8 +227,10 @@ func TestNumbersRiseUnderALateCache(t *testing.T) {
 func TestNumber(t *testing.T) {
 	named := func(numbers map[string]int64) (history []appsv1.ControllerRevision) {
 		for name, n := range numbers {
-			revision := appsv1.ControllerRevision{Revision: n}
-			revision.Name = name
+			revision := appsv1.ControllerRevision{
+				Revision: n,
+				Name:     name,
+			}
 			history = append(history, revision)
 		}
 		return history

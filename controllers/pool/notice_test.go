@@ -57,10 +57,11 @@ func TestADeletedWorkerIsToldItsDeadline(t *testing.T) {
 		"the kubelet has evicted it": {edit: func(p *corev1.Pod) { p.Status.Phase = corev1.PodFailed }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			pod := &corev1.Pod{Status: corev1.PodStatus{PodIP: "127.0.0.1"}, ObjectMeta: metav1.ObjectMeta{
-				Name: "a", Labels: map[string]string{v1alpha1.LabelRole: v1alpha1.RoleWorker}, Finalizers: []string{"test"},
+			pod := &corev1.Pod{
+				Status: corev1.PodStatus{PodIP: "127.0.0.1"},
+				Name:   "a", Labels: map[string]string{v1alpha1.LabelRole: v1alpha1.RoleWorker}, Finalizers: []string{"test"},
 				DeletionTimestamp: &metav1.Time{Time: deleted.Add(25 * time.Second)}, DeletionGracePeriodSeconds: new(int64(25)),
-			}}
+			}
 			if tc.edit != nil {
 				tc.edit(pod)
 			}
@@ -79,7 +80,7 @@ func TestADeletedWorkerIsToldItsDeadline(t *testing.T) {
 
 func TestOnlyANewDeadlineIsAnnounced(t *testing.T) {
 	endingAt := func(second int64) *corev1.Pod {
-		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: new(metav1.Unix(second, 0))}}
+		return &corev1.Pod{DeletionTimestamp: new(metav1.Unix(second, 0))}
 	}
 	for name, tc := range map[string]struct {
 		before, after *corev1.Pod

@@ -8,7 +8,6 @@ import (
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
@@ -59,8 +58,8 @@ func (r *Reconciler) applyScale(ctx context.Context, o *observation, state *pool
 	}
 	to := int32(plan.To)
 	scale := &autoscalingv1.Scale{
-		ObjectMeta: metav1.ObjectMeta{Namespace: pool.Namespace, Name: pool.Name, UID: pool.UID, ResourceVersion: pool.ResourceVersion},
-		Spec:       autoscalingv1.ScaleSpec{Replicas: to},
+		Namespace: pool.Namespace, Name: pool.Name, UID: pool.UID, ResourceVersion: pool.ResourceVersion,
+		Spec: autoscalingv1.ScaleSpec{Replicas: to},
 	}
 	switch err := r.Client.SubResource("scale").Update(ctx, pool, client.WithSubResourceBody(scale)); {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):

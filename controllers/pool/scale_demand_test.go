@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -208,7 +207,7 @@ func TestAJobThatALeavingWorkerFinishesIsNoDemand(t *testing.T) {
 				why = disruption.DrainReason
 			}
 			s, o := newSite(t), observed(snapshotOf(1, tc.worker))
-			o.snapshot.Workers[0].pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{v1alpha1.AnnotationDraining: why}}}
+			o.snapshot.Workers[0].pod = &corev1.Pod{Annotations: map[string]string{v1alpha1.AnnotationDraining: why}}
 			s.r.Stats.Accept(types.NamespacedName{Namespace: "shop", Name: "orders"}, &protocolv1.FlowStats{
 				FlowUid: string(o.flows[0].flow.UID), State: runtimeconfig.StateRunning, InFlight: 1,
 				Workers: []*protocolv1.BoundWorker{{PodUid: "a", Pool: o.pool.Name, InFlight: 1, Started: 1}},

@@ -13,7 +13,7 @@ import (
 
 func TestStartTimeComesFromSoundFirstStarts(t *testing.T) {
 	ready := func(uid string, scheduled, ready int64) Worker {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{CreationTimestamp: metav1.Unix(0, 0)}}
+		pod := &corev1.Pod{CreationTimestamp: metav1.Unix(0, 0)}
 		pod.Status.Conditions = []corev1.PodCondition{
 			{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Unix(scheduled, 0)},
 			{Type: corev1.PodReady, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Unix(ready, 0)},

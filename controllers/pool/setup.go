@@ -149,7 +149,7 @@ func poolLabel(o client.Object) []string {
 
 func poolOfWorker(_ context.Context, pod client.Object) (requests []reconcile.Request) {
 	for _, name := range poolLabel(pod) {
-		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKey{Namespace: pod.GetNamespace(), Name: name}})
+		requests = append(requests, reconcile.Request{Namespace: pod.GetNamespace(), Name: name})
 	}
 	return requests
 }

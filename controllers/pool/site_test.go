@@ -138,7 +138,7 @@ func (s *site) Uncordon(context.Context, workercontrol.Target) error { return ni
 
 func (s *site) reconcile(pool string) {
 	s.t.Helper()
-	if _, err := s.r.Reconcile(s.t.Context(), reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "shop", Name: pool}}); err != nil {
+	if _, err := s.r.Reconcile(s.t.Context(), reconcile.Request{Namespace: "shop", Name: pool}); err != nil {
 		s.t.Fatal(err)
 	}
 	for _, known := range s.r.states.pools {

@@ -22,7 +22,7 @@ import (
 
 func observed(s Snapshot) *observation {
 	for i := range s.Workers {
-		s.Workers[i].pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: s.Workers[i].Name}}
+		s.Workers[i].pod = &corev1.Pod{Namespace: "shop", Name: s.Workers[i].Name}
 	}
 	return &observation{
 		now:   time.Now(),
@@ -53,7 +53,7 @@ func TestConditions(t *testing.T) {
 		}
 	}
 	autoscaler := func(name string, active corev1.ConditionStatus) autoscalingv2.HorizontalPodAutoscaler {
-		return autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: autoscalingv2.HorizontalPodAutoscalerStatus{
+		return autoscalingv2.HorizontalPodAutoscaler{Name: name, Status: autoscalingv2.HorizontalPodAutoscalerStatus{
 			Conditions: []autoscalingv2.HorizontalPodAutoscalerCondition{{Type: autoscalingv2.ScalingActive, Status: active, Reason: "FailedGetResourceMetric"}},
 		}}
 	}
@@ -399,7 +399,7 @@ func TestPace(t *testing.T) {
 
 func TestAPauseWithoutJobsAsksForOne(t *testing.T) {
 	for waiting, want := range map[int64]string{0: "submit one", 1: "fix the app"} {
-		o := &observation{pool: &v1alpha1.WorkerPool{ObjectMeta: metav1.ObjectMeta{Name: "packers"}}}
+		o := &observation{pool: &v1alpha1.WorkerPool{Name: "packers"}}
 		o.flows = make([]observedFlow, 1)
 		o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{BacklogJobs: waiting}}
 		if got := o.revisionPaused().Remedy; !strings.Contains(got, want) {
@@ -426,7 +426,7 @@ func TestAConflictWithKEDANamesItsScaledObject(t *testing.T) {
 	if got := o.scalingActive().Message; !strings.HasPrefix(got, "ScaledObject s targets the pool") {
 		t.Errorf("got %q", got)
 	}
-	o.autoscalers = append(o.autoscalers, autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Name: "h"}})
+	o.autoscalers = append(o.autoscalers, autoscalingv2.HorizontalPodAutoscaler{Name: "h"})
 	if got := o.scalingActive().Message; !strings.Contains(got, "HorizontalPodAutoscaler h, ScaledObject s;") {
 		t.Errorf("with a second autoscaler, got %q", got)
 	}

@@ -86,9 +86,9 @@ func (f *fleet) cluster() client.Client {
 	b := newClientBuilder(scheme).WithStatusSubresource(pool).
 		WithObjects(pool, builders.MakeFlow("orders", f.pool.Namespace).UID("flow-uid").Obj()).
 		WithInterceptorFuncs(counted(wrote))
-	anchor := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
+	anchor := &corev1.ConfigMap{
 		Namespace: pool.Namespace, Name: "packers-worker-anchor", UID: "anchor-uid", Labels: map[string]string{v1alpha1.LabelAnchorOf: pool.Name},
-	}}
+	}
 	children.Mark(anchor)
 	b.WithObjects(anchor)
 	for i := range thousand {

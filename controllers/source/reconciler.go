@@ -85,7 +85,7 @@ func sourceOfPod(_ context.Context, pod client.Object) []ctrl.Request {
 	if name == "" {
 		return nil
 	}
-	return []ctrl.Request{{NamespacedName: client.ObjectKey{Namespace: pod.GetNamespace(), Name: name}}}
+	return []ctrl.Request{{Namespace: pod.GetNamespace(), Name: name}}
 }
 
 func (r *Reconciler) sourcesOfFlow(ctx context.Context, flow client.Object) (requests []ctrl.Request) {

@@ -125,7 +125,7 @@ func (l *ledger) apply(run Execution) {
 	defer l.mu.Unlock()
 	e := l.effects[run.MessageID]
 	if e == nil {
-		e = &entry{Effect: Effect{MessageID: run.MessageID, EventID: run.EventID, Source: run.Source}}
+		e = &entry{MessageID: run.MessageID, EventID: run.EventID, Source: run.Source}
 		l.effects[run.MessageID] = e
 	}
 	if !slices.Contains(e.started, run.ID) {

@@ -59,7 +59,7 @@ func registerProducer(r registry) {
 	telemetry.RegisterMemory(r, func() map[string]uint64 { return map[string]uint64{"results": 1} })
 	r.MustRegister(telemetry.NewProducer(func(context.Context) (endpoint.ProducerStats, error) {
 		return endpoint.ProducerStats{
-			Stats: delivery.Stats{Dropped: map[string]uint64{"a": 1}, Bindings: make([]delivery.BindingStats, 1)}, Refused: map[transport.Label]uint64{transport.LabelForbidden: 1},
+			Dropped: map[string]uint64{"a": 1}, Bindings: make([]delivery.BindingStats, 1), Refused: map[transport.Label]uint64{transport.LabelForbidden: 1},
 			Tasks: tasks.Report{Rows: make([]tasks.Row, 1)},
 		}, nil
 	}))

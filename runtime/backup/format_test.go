@@ -78,12 +78,14 @@ func goldenContents() contents {
 	}}
 	c.Records[4].Status = queue.StatusCancelled
 	c.Results = []queue.StoredResult{
-		{Submitter: "shop/bob", StoredAt: at, JobResult: queue.JobResult{
-			JobRef: queue.JobRef{MessageID: "done", StoreSeq: 6}, Output: protocol.Output{ContentType: "image/png", Body: []byte{0, 255}, Size: 2},
-		}},
-		{StoredAt: at, JobResult: queue.JobResult{
-			JobRef: queue.JobRef{MessageID: "large", StoreSeq: 1}, Output: protocol.Output{Size: 1 << 30}, Omitted: queue.OmittedTooLarge,
-		}},
+		{
+			Submitter: "shop/bob", StoredAt: at,
+			MessageID: "done", StoreSeq: 6, ContentType: "image/png", Body: []byte{0, 255}, Size: 2,
+		},
+		{
+			StoredAt:  at,
+			MessageID: "large", StoreSeq: 1, Size: 1 << 30, Omitted: queue.OmittedTooLarge,
+		},
 	}
 	c.LastCallback, c.Callbacks = 4, []queue.Callback{
 		{Number: 3, JobRef: c.Records[1].JobRef, Status: queue.StatusDeadLettered, Attempts: 5, Reason: "400", Key: "tenant", At: at},

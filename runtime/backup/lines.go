@@ -56,7 +56,7 @@ func (j *jobLine) record() (queue.Record, error) {
 		return queue.Record{}, fmt.Errorf("the digest has %d bytes instead of %d", len(j.Digest), len(queue.Digest{}))
 	}
 	r := queue.Record{
-		JobRef: queue.JobRef{MessageID: j.ID, StoreSeq: j.Sequence}, Status: j.State, Accepted: j.Acknowledged,
+		MessageID: j.ID, StoreSeq: j.Sequence, Status: j.State, Accepted: j.Acknowledged,
 		Attempts: j.Attempts, Uncounted: j.Uncounted, Reason: j.Reason, StoredAt: j.StoredAt, Since: j.Since,
 		Digest: queue.Digest(j.Digest), Headers: j.Headers, Payload: j.Payload,
 		Schedule:  protocol.Schedule{NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key, Place: j.Place},
@@ -104,9 +104,10 @@ func newResultLine(r *queue.StoredResult) *resultLine {
 }
 
 func (l *resultLine) result() queue.StoredResult {
-	return queue.StoredResult{Submitter: l.Submitter, StoredAt: l.StoredAt, JobResult: queue.JobResult{
-		JobRef: queue.JobRef{MessageID: l.ID, StoreSeq: l.Sequence}, Output: protocol.Output(l.outputMembers), Omitted: l.Omitted,
-	}}
+	return queue.StoredResult{
+		Submitter: l.Submitter, StoredAt: l.StoredAt,
+		MessageID: l.ID, StoreSeq: l.Sequence, Output: protocol.Output(l.outputMembers), Omitted: l.Omitted,
+	}
 }
 
 type callbackLine struct {
@@ -128,7 +129,7 @@ func newCallbackLine(c *queue.Callback) *callbackLine {
 
 func (l *callbackLine) callback() queue.Callback {
 	return queue.Callback{
-		Number: l.Number, JobRef: queue.JobRef{MessageID: l.ID, StoreSeq: l.Sequence},
+		Number: l.Number, MessageID: l.ID, StoreSeq: l.Sequence,
 		Status: l.State, Attempts: l.Attempts, Reason: l.Reason, Key: l.Key, At: l.At,
 	}
 }

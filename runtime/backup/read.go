@@ -216,7 +216,7 @@ func (r *reader) readAudit() (lines []queue.AuditLine, _ error) {
 		}
 		previous = a.Number
 		lines = append(lines, queue.AuditLine{
-			Number: a.Number, At: a.At, Action: a.Action, JobRef: queue.JobRef{MessageID: a.ID, StoreSeq: a.Sequence}, Text: a.Text,
+			Number: a.Number, At: a.At, Action: a.Action, MessageID: a.ID, StoreSeq: a.Sequence, Text: a.Text,
 		})
 	}
 }

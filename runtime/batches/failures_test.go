@@ -14,7 +14,7 @@ import (
 // attempt returns the write for an attempt that changes no counter, as in a pause.
 func (f *flow) attempt(outcome protocol.Outcome, id string) queue.Batch {
 	return queue.Batch{History: []queue.JobAttempt{
-		{JobRef: f.ref(id), Attempt: queue.Attempt{Number: 1, StartedAt: time.Now(), Outcome: outcome}},
+		{JobRef: f.ref(id), Number: 1, StartedAt: time.Now(), Outcome: outcome},
 	}}
 }
 

@@ -275,7 +275,7 @@ func TestBatches(t *testing.T) {
 				f.t.Errorf("lagging %t, and then %t", lagged, f.Lagging())
 			}
 			want := []queue.Callback{{
-				Number: 1, JobRef: queue.JobRef{MessageID: may, StoreSeq: 2}, Status: queue.StatusBatchCompleted, At: time.Now(),
+				Number: 1, MessageID: may, StoreSeq: 2, Status: queue.StatusBatchCompleted, At: time.Now(),
 				Reason: `{"total":2,"counts":{"stored":0,"confirmed":1,"deadLettered":1,"dropped":0,"cancelled":0}}`,
 			}}
 			if diff := cmp.Diff(want, f.callbacks()); diff != "" {

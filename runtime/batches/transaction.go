@@ -164,7 +164,7 @@ func (x *transaction) commit(epoch queue.Epoch) error {
 		}
 		if b.updateCompletion(x.now, x.awaitsJobs) && x.callbacks.Load() {
 			callbacks = append(callbacks, queue.Callback{
-				JobRef: queue.JobRef{MessageID: b.ID(), StoreSeq: b.Sequence}, Status: queue.StatusBatchCompleted,
+				MessageID: b.ID(), StoreSeq: b.Sequence, Status: queue.StatusBatchCompleted,
 				Reason: string(encode(&Completion{b.Size, b.Counts})), At: x.now,
 			})
 		}

@@ -303,7 +303,7 @@ func TestLoadErrorsThatNoRetryHeals(t *testing.T) {
 
 func TestB054_CorruptRowsAreAConflict(t *testing.T) {
 	row := func(id string, seq int64) queue.Row {
-		return queue.Row{JobRef: queue.JobRef{MessageID: id, StoreSeq: seq}}
+		return queue.Row{MessageID: id, StoreSeq: seq}
 	}
 	for name, rows := range map[string][]queue.Row{
 		"sequence zero":    {row("a", 0)},

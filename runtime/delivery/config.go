@@ -62,13 +62,11 @@ type ControllerConfig struct {
 // DefaultControllerConfig returns the defaults of a flow.
 func DefaultControllerConfig() ControllerConfig {
 	return ControllerConfig{
-		Delivery: runtimeconfig.Delivery{
-			BacklogJobs:   1_000_000,
-			BacklogBytes:  1 << 30,
-			MaxAttempts:   20,
-			MaxWindow:     protocol.MaxFlowControlWindow,
-			QueueAttempts: 3,
-		},
+		BacklogJobs:         1_000_000,
+		BacklogBytes:        1 << 30,
+		MaxAttempts:         20,
+		MaxWindow:           protocol.MaxFlowControlWindow,
+		QueueAttempts:       3,
 		RetryInterval:       500 * time.Millisecond,
 		MaxPayloadBytes:     settings.DefaultPayloadBytes,
 		MemoryBytes:         64 << 20,

@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -31,7 +30,7 @@ func TestOptionsHaveSaneDefaultsAndBounds(t *testing.T) {
 		t.Errorf("zeros (-default +got):\n%s", diff)
 	}
 	negative := ControllerConfig{
-		Delivery:      runtimeconfig.Delivery{BacklogJobs: -1, BacklogBytes: -1, MaxAttempts: -1, MaxWindow: 1 << 20, QueueAttempts: -1},
+		BacklogJobs: -1, BacklogBytes: -1, MaxAttempts: -1, MaxWindow: 1 << 20, QueueAttempts: -1,
 		RetryInterval: -1, MaxPayloadBytes: -1, MemoryBytes: -1, BackoffInitial: time.Minute, BackoffMax: time.Second,
 		Heartbeat: -1, Deadline: -1, QueueBackoff: -1, MaxBatch: -1, MaxFrameBytes: -1, Dispatch: "Random",
 	}.WithDefaults()

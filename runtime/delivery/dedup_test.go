@@ -32,7 +32,7 @@ func TestTheLeastRecentlyHeardProducerIsEvicted(t *testing.T) {
 	r := newGroupRig(t, budget(3, 0), "a", "b").up("a", "b")
 	r.meet("b", "b-data-2")
 	r.equal("tracked", r.tracked(), []string{"a-data", "b-data", "b-data-2"})
-	r.hear("a", protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: "a-binding-1"}}) // the touch between insert and overflow
+	r.hear("a", protocol.Heartbeat{BindingID: "a-binding-1"}) // the touch between insert and overflow
 	r.meet("b", "b-data-3")
 	r.equal("tracked after the overflow", r.tracked(), []string{"b-data-2", "a-data", "b-data-3"})
 	st := r.group.Status(r.now)

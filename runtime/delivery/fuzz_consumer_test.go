@@ -334,7 +334,7 @@ func (w *fuzzedConsumer) act() {
 	case conTakeOver:
 		w.hear(f, protocol.SettledAck{BindingID: f.binding, UpTo: f.next - 1 - int64(s.below(4)), Above: []int64{f.next - 1}})
 	case conBeat:
-		w.hear(f, protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: f.binding}})
+		w.hear(f, protocol.Heartbeat{BindingID: f.binding})
 	case conReady:
 		w.ready = s.yes()
 		w.step(AppReady{Ready: w.ready})

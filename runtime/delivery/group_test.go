@@ -199,7 +199,7 @@ func (r *groupRig) beat(d time.Duration, flows ...string) {
 	for end := r.now + d; r.now < end; {
 		r.advance(min(time.Second, end-r.now))
 		for _, flow := range flows {
-			r.hear(flow, protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: r.flows[flow].binding}})
+			r.hear(flow, protocol.Heartbeat{BindingID: r.flows[flow].binding})
 		}
 	}
 }
@@ -300,7 +300,7 @@ func TestGroupDoubtConcernsOneFlow(t *testing.T) {
 	r.finish("a1")
 	r.finish("b1")
 	r.equal("starts", r.order, []string{"a/a1", "b/b1"})
-	r.hear("a", protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: "a-binding-1"}})
+	r.hear("a", protocol.Heartbeat{BindingID: "a-binding-1"})
 	r.equal("starts", r.order, []string{"a/a1", "b/b1", "a/a2"})
 }
 

@@ -352,7 +352,7 @@ func TestAPutBackJobThatEndedMayStillRun(t *testing.T) {
 	a.forge(claim)
 	w.equal("adopted", w.ctl.Stats().Adopted, 1)
 	b := w.ctl.pods.byUID["a"].binding
-	a.inject(protocol.Request{BindingRef: protocol.BindingRef{BindingID: b.id, Secret: b.secret}, RequestUpTo: 50, ViaTimeout: true})
+	a.inject(protocol.Request{BindingID: b.id, Secret: b.secret, RequestUpTo: 50, ViaTimeout: true})
 	w.holdReads = false
 	w.release()
 	w.equal("failed", len(w.failed), 0)

@@ -62,7 +62,7 @@ type job struct {
 }
 
 func newJobOf(meta backlog.Meta, body protocol.Job) *job {
-	return &job{Entry: backlog.Entry[*job]{Meta: meta, Body: body}}
+	return &job{Meta: meta, Body: body}
 }
 
 // succeeded reports whether a settling job ends as confirmed.

@@ -54,7 +54,7 @@ func (ws *workerStreams) noteSending(now Now, ev WorkerSending) {
 func (ws *workerStreams) sendHeartbeat(now Now, b *binding) {
 	ws.timers.set(b.beat, now+b.heartbeat)
 	if b.conn != nil {
-		ws.toWorker(b.conn.conn, protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: b.id}, Watermark: ws.regression.watermark()})
+		ws.toWorker(b.conn.conn, protocol.Heartbeat{BindingID: b.id, Watermark: ws.regression.watermark()})
 		ws.bindings.repeatCancels(b)
 	}
 }

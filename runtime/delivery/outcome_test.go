@@ -84,7 +84,7 @@ func TestResultIsStoredOnEveryPathThatConfirms(t *testing.T) {
 		"fits":      {textOutput("12345678"), queue.JobResult{Output: *textOutput("12345678")}},
 		"omitted":   {nil, queue.JobResult{Omitted: "by-handler: a set"}},
 		"empty":     {textOutput(""), queue.JobResult{Output: *textOutput("")}},
-		"too large": {textOutput("123456789"), queue.JobResult{Output: protocol.Output{ContentType: "text/plain", Size: 9}, Omitted: queue.OmittedTooLarge}},
+		"too large": {textOutput("123456789"), queue.JobResult{ContentType: "text/plain", Size: 9, Omitted: queue.OmittedTooLarge}},
 	}
 	for path, p := range paths {
 		for answer, tc := range answers {

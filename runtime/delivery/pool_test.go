@@ -89,7 +89,7 @@ func newBenchController(backlog int) *benchController {
 	b := &benchController{ctl: NewController(DefaultControllerConfig(), &testRandom{})}
 	rows := make([]queue.Row, backlog)
 	for i := range rows {
-		rows[i] = queue.Row{JobRef: queue.JobRef{MessageID: fmt.Sprintf("job-%08d", i), StoreSeq: int64(i + 1)}, PayloadBytes: 100, Accepted: true}
+		rows[i] = queue.Row{MessageID: fmt.Sprintf("job-%08d", i), StoreSeq: int64(i + 1), PayloadBytes: 100, Accepted: true}
 	}
 	b.step(Start{})
 	for _, ev := range b.todo {

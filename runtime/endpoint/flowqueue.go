@@ -54,7 +54,7 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobInf
 	}
 	ref := queue.JobRef{MessageID: messageID, StoreSeq: state.StoreSeq}
 	return queue.JobInfo{
-		Row:    queue.Row{JobRef: ref, Accepted: state.Accepted, Attempts: state.Attempts},
+		JobRef: ref, Accepted: state.Accepted, Attempts: state.Attempts,
 		Digest: state.Digest, Status: state.Status, Reason: cmp.Or(state.Reason, state.LastReason),
 	}, nil
 }

@@ -29,7 +29,7 @@ func (q longQueue) Load(ctx context.Context, owner string, visit func(queue.Row)
 			case <-time.After(q.rest):
 			}
 		}
-		row := queue.Row{JobRef: queue.JobRef{MessageID: fmt.Sprint(n), StoreSeq: int64(n + 1)}, PayloadBytes: 1, Accepted: true}
+		row := queue.Row{MessageID: fmt.Sprint(n), StoreSeq: int64(n + 1), PayloadBytes: 1, Accepted: true}
 		if err := visit(row); err != nil {
 			return queue.State{}, 0, err
 		}

@@ -167,21 +167,21 @@ type Producer struct {
 func NewProducer(options ProducerOptions) *Producer {
 	options.setDefaults()
 	p := &Producer{
-		options:         options,
-		log:             options.Log,
-		controllerState: controllerState{loop: newLoop(options.Clock)},
-		queue:           &flowQueue{Adapter: store.From(options.Queue)},
-		executor:        newQueueExecutor(),
-		penalties:       transport.NewPenalties(options.Clock.Now),
-		config:          options.Config,
-		intake:          options.Intake,
-		workers:         map[delivery.ConnID]*transport.Outbox[protocol.ToWorker]{},
-		podStreams:      podStreams{},
-		producers:       map[delivery.ConnID]attachedProducer{},
-		waiters:         waiters{},
-		failures:        map[delivery.Stage]uint64{},
-		failureLog:      newFailureLog(options.Log, options.OnJobFailed),
-		tracer:          tracing.New(options.TracerProvider, options.Flow),
+		options:    options,
+		log:        options.Log,
+		loop:       newLoop(options.Clock),
+		queue:      &flowQueue{Adapter: store.From(options.Queue)},
+		executor:   newQueueExecutor(),
+		penalties:  transport.NewPenalties(options.Clock.Now),
+		config:     options.Config,
+		intake:     options.Intake,
+		workers:    map[delivery.ConnID]*transport.Outbox[protocol.ToWorker]{},
+		podStreams: podStreams{},
+		producers:  map[delivery.ConnID]attachedProducer{},
+		waiters:    waiters{},
+		failures:   map[delivery.Stage]uint64{},
+		failureLog: newFailureLog(options.Log, options.OnJobFailed),
+		tracer:     tracing.New(options.TracerProvider, options.Flow),
 	}
 	p.submitter = newSubmitter(localHost{p})
 	p.buildParts()

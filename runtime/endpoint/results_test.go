@@ -52,7 +52,7 @@ func TestEvictionsAreReportedForAWhile(t *testing.T) {
 				must(err)
 			}
 			clock := clocktesting.NewFakeClock(time.Now())
-			k := resultKeeper{maintenance: maintenance{queue: &flowQueue{Adapter: store.From(q)}, clock: clock}, bounds: c.bounds}
+			k := resultKeeper{queue: &flowQueue{Adapter: store.From(q)}, clock: clock, bounds: c.bounds}
 			k.queue.tasks = newTaskRecorder(k.maintenance)
 			k.queue.epoch.Store(uint64(epoch))
 			k.queue.batches = batches.New(batches.Options{Queue: k.queue, Epoch: k.queue.currentEpoch, SweepEvery: day, Clock: clock})

@@ -122,7 +122,7 @@ func (p *Producer) nameKeys(ctx context.Context, seqs []int64, keys *delivery.Tr
 
 func (p *Producer) snapshot() ProducerStats {
 	if p.controller == nil {
-		return ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}, Intake: p.intake, QueueAvailable: true}
+		return ProducerStats{Phase: delivery.PhaseLoading, Intake: p.intake, QueueAvailable: true}
 	}
 	now := p.options.Clock.Now()
 	stats := ProducerStats{

@@ -27,9 +27,7 @@ type addressedPod struct {
 
 func newAddressedPod(pod *unstructured.Unstructured) *addressedPod {
 	out := &addressedPod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: pod.GetNamespace(), Name: pod.GetName(), UID: pod.GetUID(), ResourceVersion: pod.GetResourceVersion(),
-		},
+		Namespace: pod.GetNamespace(), Name: pod.GetName(), UID: pod.GetUID(), ResourceVersion: pod.GetResourceVersion(),
 		terminating: pod.GetDeletionTimestamp() != nil,
 	}
 	account, _, _ := unstructured.NestedString(pod.Object, "spec", "serviceAccountName")

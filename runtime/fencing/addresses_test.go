@@ -116,7 +116,7 @@ func TestWhatIsKeptOfAPod(t *testing.T) {
 	unstructured.RemoveNestedField(pod.Object, "spec", "serviceAccountName")
 	got := newAddressedPod(pod)
 	want := &addressedPod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web", UID: types.UID("web-uid")}, account: "default",
+		Namespace: "shop", Name: "web", UID: types.UID("web-uid"), account: "default",
 		addresses: []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::1")},
 	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(addressedPod{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {

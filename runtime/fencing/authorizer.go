@@ -6,7 +6,6 @@ import (
 	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -67,7 +66,7 @@ func (a *authorizer) newReview(who identity, verb string) *authorizationv1.Local
 		extra[name] = authorizationv1.ExtraValue(values)
 	}
 	return &authorizationv1.LocalSubjectAccessReview{
-		ObjectMeta: metav1.ObjectMeta{Namespace: a.namespace},
+		Namespace: a.namespace,
 		Spec: authorizationv1.SubjectAccessReviewSpec{
 			User: who.user.Username, UID: who.user.UID, Groups: who.user.Groups, Extra: extra,
 			ResourceAttributes: &authorizationv1.ResourceAttributes{

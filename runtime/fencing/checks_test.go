@@ -75,11 +75,9 @@ func TestClassifyToken(t *testing.T) {
 func podOf(uid string, edit func(*metav1.PartialObjectMetadata)) *metav1.PartialObjectMetadata {
 	yes := true
 	pod := &metav1.PartialObjectMetadata{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		ObjectMeta: metav1.ObjectMeta{
-			Name: "pod", Namespace: "shop", UID: types.UID(uid),
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "workpulling.dev/v1alpha1", Kind: "WorkerPool", Name: "pool", UID: "pool-uid", Controller: &yes}},
-		},
+		APIVersion: "v1", Kind: "Pod",
+		Name: "pod", Namespace: "shop", UID: types.UID(uid),
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "workpulling.dev/v1alpha1", Kind: "WorkerPool", Name: "pool", UID: "pool-uid", Controller: &yes}},
 	}
 	if edit != nil {
 		edit(pod)

@@ -70,7 +70,7 @@ func inClusterConfig(dir string) (*rest.Config, error) {
 	return &rest.Config{
 		Host:            "https://" + net.JoinHostPort(host, port),
 		BearerTokenFile: filepath.Join(dir, "token"),
-		TLSClientConfig: rest.TLSClientConfig{CAFile: filepath.Join(dir, "ca.crt")},
+		CAFile:          filepath.Join(dir, "ca.crt"),
 		UserAgent:       "workpulling-sidecar",
 	}, nil
 }

@@ -152,11 +152,9 @@ func (a *api) fail(status int) {
 func pod(name, uid, pool string) *metav1.PartialObjectMetadata {
 	yes := true
 	return &metav1.PartialObjectMetadata{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Namespace: "shop", UID: types.UID(uid),
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "workpulling.dev/v1alpha1", Kind: "WorkerPool", Name: pool, UID: types.UID(pool + "-uid"), Controller: &yes}},
-		},
+		APIVersion: "v1", Kind: "Pod",
+		Name: name, Namespace: "shop", UID: types.UID(uid),
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "workpulling.dev/v1alpha1", Kind: "WorkerPool", Name: pool, UID: types.UID(pool + "-uid"), Controller: &yes}},
 	}
 }
 
@@ -184,7 +182,7 @@ type cluster struct {
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{api: newAPI(t), clock: clocktesting.NewFakePassiveClock(time.Unix(1_000_000, 0)), gone: make(chan string, 10), over: make(chan string, 10), ctx: t.Context()}
-	clients, err := fencing.NewClients(&rest.Config{Host: c.server.URL, ContentConfig: rest.ContentConfig{ContentType: runtime.ContentTypeJSON}}, "shop")
+	clients, err := fencing.NewClients(&rest.Config{Host: c.server.URL, ContentType: runtime.ContentTypeJSON}, "shop")
 	if err != nil {
 		t.Fatal(err)
 	}

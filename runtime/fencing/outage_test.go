@@ -274,7 +274,7 @@ type process struct {
 func (s *server) clients(clock *clocktesting.FakePassiveClock) fencing.Clients {
 	s.t.Helper()
 	config := &rest.Config{
-		Host: s.URL, ContentConfig: rest.ContentConfig{ContentType: runtime.ContentTypeJSON}, Transport: s.transport(),
+		Host: s.URL, ContentType: runtime.ContentTypeJSON, Transport: s.transport(),
 		BearerToken: slices.Concat(s.hidden, s.keys)[0].Sign(s.t, tokentest.Bound(issuer, "shop", "producer", "producer", "p", clock.Now(), time.Hour, issuer)),
 	}
 	clients, err := fencing.NewClients(config, "shop")

@@ -83,12 +83,12 @@ func newSnapshot(pods []*metav1.PartialObjectMetadata, pools []*unstructured.Uns
 
 // object rebuilds as much of the pod as the functions of checks.go read.
 func (p savedPod) object() *metav1.PartialObjectMetadata {
-	out := &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{
+	out := &metav1.PartialObjectMetadata{
 		Name: p.Name, UID: p.UID, Labels: map[string]string{v1alpha1.LabelRevision: p.Revision},
 		OwnerReferences: []metav1.OwnerReference{{
 			APIVersion: p.Owner.APIVersion, Kind: p.Owner.Kind, Name: p.Owner.Name, UID: p.Owner.UID, Controller: ptr.To(true),
 		}},
-	}}
+	}
 	if p.Terminating {
 		out.DeletionTimestamp, out.DeletionGracePeriodSeconds = new(metav1.Unix(p.GraceEnds, 0)), &p.GraceSeconds
 	}

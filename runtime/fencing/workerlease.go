@@ -62,13 +62,11 @@ func (l *WorkerLease) Create(ctx context.Context, holder string, duration time.D
 	defer cancel()
 	now := metav1.NewMicroTime(l.clock.Now())
 	wanted := &coordinationv1.Lease{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: l.namespace, Name: l.name,
-			Labels: map[string]string{
-				v1alpha1.LabelRole: v1alpha1.RoleWorker, v1alpha1.LabelPool: l.pod.Pool, runtimeconfig.LabelManagedBy: runtimeconfig.ManagedByWorker,
-			},
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: l.pod.Name, UID: types.UID(l.pod.UID)}},
+		Namespace: l.namespace, Name: l.name,
+		Labels: map[string]string{
+			v1alpha1.LabelRole: v1alpha1.RoleWorker, v1alpha1.LabelPool: l.pod.Pool, runtimeconfig.LabelManagedBy: runtimeconfig.ManagedByWorker,
 		},
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: l.pod.Name, UID: types.UID(l.pod.UID)}},
 		Spec: coordinationv1.LeaseSpec{
 			HolderIdentity: &holder, AcquireTime: &now, RenewTime: &now, LeaseTransitions: ptr.To[int32](1),
 			LeaseDurationSeconds: ptr.To(max(int32(duration/time.Second), 1)),

@@ -64,9 +64,11 @@ func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.Job
 		var candidates []member
 		for i, m := range records {
 			if cmp.Or(status, m.State) == m.State && strings.HasPrefix(m.ID, q.IDPrefix) {
-				candidate := member{position: next + int64(i) + 1, foreign: m.Foreign, file: m.File}
-				candidate.JobRef = m.Ref()
-				candidate.Status = m.State
+				candidate := member{
+					position: next + int64(i) + 1, foreign: m.Foreign, file: m.File,
+					JobRef: m.Ref(),
+					Status: m.State,
+				}
 				candidates = append(candidates, candidate)
 			}
 		}

@@ -31,7 +31,7 @@ func TestOnlyTheTextOfAnothersJobIsReviewed(t *testing.T) {
 		"nothing to hide": {"bob", "the handler answered 500", "the handler answered 500", nil},
 	} {
 		var reviews []string
-		caller := Caller{Submitter: transport.Submitter{Subject: c.caller}, admittedBy: transport.VerbCreate}
+		caller := Caller{Subject: c.caller, admittedBy: transport.VerbCreate}
 		caller.identify = func(_ context.Context, verb string) (transport.Submitter, error) {
 			reviews = append(reviews, verb)
 			return transport.Submitter{}, &transport.Refusal{Label: transport.LabelForbidden}

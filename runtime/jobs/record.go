@@ -108,8 +108,10 @@ func (s Service) readDetailsUnlessConfirmed(ctx context.Context, id string) (Rec
 
 // readForgottenResult finds a forgotten job by its result. It fails if the queue does not support results.
 func readForgottenResult(ctx context.Context, producer *endpoint.Producer, id string) (Record, error) {
-	job := Record{forgotten: true}
-	job.MessageID = id
+	job := Record{
+		forgotten: true,
+		MessageID: id,
+	}
 	err := job.addResult(ctx, producer)
 	return job, err
 }
@@ -152,11 +154,11 @@ func readForgottenSummary(ctx context.Context, producer *endpoint.Producer, id s
 	summary.JobRef = job.JobRef
 	summary.StoredAt = time.Time{} // scripts tell by its absence that the id is free again; lists have it
 	job.JobDetails = endpoint.JobDetails{
-		JobDetails:  queue.JobDetails{JobInfo: summary.JobInfo, Submitter: job.Submitter},
-		JobProgress: endpoint.JobProgress{Worker: summary.Worker},
-		Type:        summary.Type,
-		StartedAt:   summary.StartedAt,
-		EndedAt:     summary.EndedAt,
+		JobInfo: summary.JobInfo, Submitter: job.Submitter,
+		Worker:    summary.Worker,
+		Type:      summary.Type,
+		StartedAt: summary.StartedAt,
+		EndedAt:   summary.EndedAt,
 	}
 	return job, nil
 }

@@ -243,7 +243,7 @@ func (s Service) mayReplace(ctx context.Context, old Record) error {
 // Replace submits one job in the place of an earlier one with its id, and acknowledges it.
 func (s Service) Replace(ctx context.Context, job protocol.Job) (protocol.Stored, error) {
 	entries := []Entry{{Job: job, Err: job.Validate(0)}}
-	s.Submit(ctx, Request{Submission: batches.Submission{Replace: true}, MustAcknowledge: true}, entries)
+	s.Submit(ctx, Request{Replace: true, MustAcknowledge: true}, entries)
 	e := &entries[0]
 	e.Acknowledge()
 	if errors.Is(e.Err, ErrNotJoined) { // the caller has named no batch, and the tracker tries again by itself

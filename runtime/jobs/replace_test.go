@@ -56,7 +56,7 @@ func blockedKey(t *testing.T, strict bool) (s Service, finishLoad func()) {
 		stores.Stores = append(stores.Stores, queue.StoreRequest{Job: keyedJob(id, "k", "old"), Submitter: "ana", Schedule: &protocol.Schedule{Key: "k"}})
 	}
 	_, storeErr := q.Apply(t.Context(), epoch, stores)
-	_, failErr := q.Apply(t.Context(), epoch, queue.Batch{DeadLetters: []queue.DeadLetterRequest{{JobRef: queue.JobRef{MessageID: "first", StoreSeq: 1}}}})
+	_, failErr := q.Apply(t.Context(), epoch, queue.Batch{DeadLetters: []queue.DeadLetterRequest{{MessageID: "first", StoreSeq: 1}}})
 	if err := errors.Join(err, storeErr, failErr); err != nil {
 		t.Fatal(err)
 	}

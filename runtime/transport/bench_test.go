@@ -43,7 +43,7 @@ type end struct {
 func exchangeJobs(b *testing.B, connect func(*testing.B) (producer, worker end), perFrame, size int) {
 	b.Helper()
 	message := protocol.SequencedMessage{BindingID: "binding", Deliveries: make([]protocol.Delivery, perFrame)}
-	ack := protocol.Ack{BindingRef: protocol.BindingRef{BindingID: "binding", Secret: "secret"}, Settlements: make([]protocol.Settlement, perFrame)}
+	ack := protocol.Ack{BindingID: "binding", Secret: "secret", Settlements: make([]protocol.Settlement, perFrame)}
 	for i := range perFrame {
 		id := fmt.Sprintf("bench/job-%06d", i)
 		message.Deliveries[i] = protocol.Delivery{

@@ -17,7 +17,7 @@ type members struct {
 	err                error // about the first member that was refused
 }
 
-func (m *members) clear() { *m = members{event: event{extensions: m.extensions[:0]}} }
+func (m *members) clear() { *m = members{extensions: m.extensions[:0]} }
 
 // add takes one member with its JSON value.
 func (m *members) add(name, value []byte) error {

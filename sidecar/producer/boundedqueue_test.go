@@ -76,7 +76,7 @@ func TestAFullMemoryQueueKeepsNoDetailsOfFailures(t *testing.T) {
 		ref := queue.JobRef{MessageID: "1", StoreSeq: 1}
 		if _, err := q.Apply(t.Context(), epoch, queue.Batch{
 			Attempts: []queue.AttemptRecord{{JobRef: ref, Attempts: 1, LastReason: "broken"}},
-			History:  []queue.JobAttempt{{JobRef: ref, Attempt: queue.Attempt{Number: 1, Outcome: protocol.Nacked, Reason: "broken"}}},
+			History:  []queue.JobAttempt{{JobRef: ref, Number: 1, Outcome: protocol.Nacked, Reason: "broken"}},
 		}); err != nil {
 			t.Fatal(err)
 		}

@@ -168,7 +168,7 @@ func TestWhatHaltsNothing(t *testing.T) {
 }
 
 func TestARecoveryThatFailsAtOnceIsRecordedUnderItsOwnNonce(t *testing.T) {
-	s := sidecar{Options: Options{HaltFile: filepath.Join(t.TempDir(), "failure.json")}}
+	s := sidecar{HaltFile: filepath.Join(t.TempDir(), "failure.json")}
 	bumped := runtimeconfig.Producer{RecoverNonce: 1}
 	s.document.Store(&config.Document[runtimeconfig.Producer]{})
 	s.wanted.Store(&config.Document[runtimeconfig.Producer]{Value: bumped})

@@ -121,7 +121,7 @@ func TestAReportKeepsTheCauseOfAFailedLoad(t *testing.T) {
 			m.init(fencing.CandidateConfig{})
 			m.candidate.OwnerRead(m.now(), queue.Owner{Epoch: 3}, nil)
 			m.view.Store(&view{epoch: 3})
-			stats := endpoint.ProducerStats{QueueMessage: "load failed", Stats: delivery.Stats{QueueLacksMemory: !tc.otherCause}}
+			stats := endpoint.ProducerStats{QueueMessage: "load failed", QueueLacksMemory: !tc.otherCause}
 			if !m.termIsOver(&leaderTerm{}, stats, 0, 0) {
 				t.Fatal("the member keeps its term")
 			}

@@ -64,7 +64,7 @@ func newPodOf(t testing.TB, authority *transporttest.Authority) *pod {
 	p.operator = newOperator(t, p.authority)
 	p.document = runtimeconfig.Producer{
 		Namespace: "shop", Flow: "orders", FlowUID: "flow-uid", QueueType: "Local", Intake: runtimeconfig.IntakeOpen,
-		Delivery: runtimeconfig.Delivery{BacklogJobs: 10_000, BacklogBytes: 1 << 30, MaxAttempts: 5}, DeduplicationSec: 600, HeartbeatSec: 1, DeadlineSec: 5,
+		BacklogJobs: 10_000, BacklogBytes: 1 << 30, MaxAttempts: 5, DeduplicationSec: 600, HeartbeatSec: 1, DeadlineSec: 5,
 		OperatorAddress: p.operator.address, OperatorHost: "operator",
 	}
 	certFile, keyFile := p.authority.Issue(t, host)

@@ -26,8 +26,10 @@ func TestASuspendedSourceIsPausedWithoutAPodOrABroker(t *testing.T) {
 
 func TestSuspendDispatchStopsJobsAndSourcesWithEveryIntake(t *testing.T) {
 	for _, intake := range []runtimeconfig.Intake{runtimeconfig.IntakeOpen, runtimeconfig.IntakeDraining, runtimeconfig.IntakeSuspended} {
-		stats := endpoint.ProducerStats{Intake: intakeOf(runtimeconfig.Producer{Intake: intake, SuspendDispatch: true})}
-		stats.Phase = delivery.PhaseRunning
+		stats := endpoint.ProducerStats{
+			Intake: intakeOf(runtimeconfig.Producer{Intake: intake, SuspendDispatch: true}),
+			Phase:  delivery.PhaseRunning,
+		}
 		if want := (delivery.SetIntake{Open: intake == runtimeconfig.IntakeOpen}); stats.Intake != want {
 			t.Errorf("%s: got %+v, want %+v", intake, stats.Intake, want)
 		}

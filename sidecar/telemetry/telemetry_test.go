@@ -25,7 +25,7 @@ func producer(stats endpoint.ProducerStats, err error) *telemetry.Producer {
 }
 
 func TestJobsAreCountedByState(t *testing.T) {
-	c := producer(endpoint.ProducerStats{Stats: delivery.Stats{Jobs: delivery.JobCounts{Scheduled: 1, Blocked: 2, Runnable: 3, Running: 4}}}, nil)
+	c := producer(endpoint.ProducerStats{Jobs: delivery.JobCounts{Scheduled: 1, Blocked: 2, Runnable: 3, Running: 4}}, nil)
 	want := `
 # HELP workpulling_flow_jobs Unfinished jobs by state: scheduled, blocked, runnable or running.
 # TYPE workpulling_flow_jobs gauge
@@ -41,9 +41,7 @@ workpulling_flow_jobs{state="running"} 4
 
 func TestProducerFigures(t *testing.T) {
 	c := producer(endpoint.ProducerStats{
-		Stats: delivery.Stats{
-			Phase: delivery.PhaseRunning, BacklogJobs: 3, DelayedJobs: 2, Accepted: 7, Dropped: map[string]uint64{"stale": 4},
-		},
+		Phase: delivery.PhaseRunning, BacklogJobs: 3, DelayedJobs: 2, Accepted: 7, Dropped: map[string]uint64{"stale": 4},
 		QueueAvailable: true, Refused: map[transport.Label]uint64{transport.LabelForbidden: 5},
 	}, nil)
 	want := `
@@ -87,16 +85,16 @@ func TestProducerReportsWhatAlertsRead(t *testing.T) {
 	}{
 		"suspended":              {endpoint.ProducerStats{}, "suspended", []float64{1}},
 		"draining":               {endpoint.ProducerStats{Intake: dispatching}, "suspended", []float64{0}},
-		"stalled":                {endpoint.ProducerStats{Stats: delivery.Stats{Stall: "why"}}, "stalled", []float64{1}},
+		"stalled":                {endpoint.ProducerStats{Stall: "why"}, "stalled", []float64{1}},
 		"recently full":          {endpoint.ProducerStats{RecentlyFull: queue.ErrFull}, "queue_full", []float64{1}},
 		"regressed":              {endpoint.ProducerStats{Failure: regression}, "regressed_jobs", []float64{5}},
 		"another failure":        {endpoint.ProducerStats{Failure: &delivery.Failed{Cause: queue.ErrFenced}}, "regressed_jobs", []float64{0}},
 		"queue of a halted flow": {endpoint.ProducerStats{Failure: regression, QueueAvailable: true}, "queue_available", []float64{0}},
-		"jobs before a load":     {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}}, "backlog_jobs", nil},
-		"jobs during a reload":   {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading, Epoch: 1, BacklogJobs: 2}}, "backlog_jobs", []float64{2}},
-		"jobs of a halted flow":  {endpoint.ProducerStats{Failure: regression, Stats: delivery.Stats{Epoch: 1, InFlight: 2}}, "in_flight_jobs", nil},
-		"losses before a load":   {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}}, "lost_volatile_jobs", nil},
-		"losses after the load":  {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseRunning}, LostVolatile: 2}, "lost_volatile_jobs", []float64{2}},
+		"jobs before a load":     {endpoint.ProducerStats{Phase: delivery.PhaseLoading}, "backlog_jobs", nil},
+		"jobs during a reload":   {endpoint.ProducerStats{Phase: delivery.PhaseLoading, Epoch: 1, BacklogJobs: 2}, "backlog_jobs", []float64{2}},
+		"jobs of a halted flow":  {endpoint.ProducerStats{Failure: regression, Epoch: 1, InFlight: 2}, "in_flight_jobs", nil},
+		"losses before a load":   {endpoint.ProducerStats{Phase: delivery.PhaseLoading}, "lost_volatile_jobs", nil},
+		"losses after the load":  {endpoint.ProducerStats{Phase: delivery.PhaseRunning, LostVolatile: 2}, "lost_volatile_jobs", []float64{2}},
 	} {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(producer(c.stats, nil))
@@ -123,12 +121,10 @@ func TestPolicyFigures(t *testing.T) {
 		{Worker: delivery.Worker{PodName: "b", Pool: "packers"}, InFlight: 1}, // the pod before, for a moment
 	}
 	c := producer(endpoint.ProducerStats{
-		Stats: delivery.Stats{
-			TrackedWorkers: 4, TrackedStreams: 3, Epoch: 9, Bindings: bindings, Pauses: 2, AwaitedWorkers: 5, Adopted: 8, Claimed: 11,
-			Paused:      []delivery.RevisionStats{{Pool: "packers", Revision: "r2"}},
-			Quarantined: []delivery.QuarantineStats{{Flapping: true}, {}, {Flapping: true}},
-		},
-		Orphans: 6, SessionAge: 90 * time.Second, Failures: map[delivery.Stage]uint64{delivery.StageStore: 1},
+		TrackedWorkers: 4, TrackedStreams: 3, Epoch: 9, Bindings: bindings, Pauses: 2, AwaitedWorkers: 5, Adopted: 8, Claimed: 11,
+		Paused:      []delivery.RevisionStats{{Pool: "packers", Revision: "r2"}},
+		Quarantined: []delivery.QuarantineStats{{Flapping: true}, {}, {Flapping: true}},
+		Orphans:     6, SessionAge: 90 * time.Second, Failures: map[delivery.Stage]uint64{delivery.StageStore: 1},
 	}, nil)
 	want := `
 # HELP workpulling_flow_adopted_jobs_total Jobs that a worker reported as still running after its sidecar or the producer restarted.
@@ -196,7 +192,7 @@ func TestSeriesOfWorkersAreBounded(t *testing.T) {
 	for i := range many {
 		many[i] = delivery.BindingStats{Worker: delivery.Worker{PodName: fmt.Sprint("w", i), Pool: "p"}, InFlight: i}
 	}
-	c := producer(endpoint.ProducerStats{Stats: delivery.Stats{Bindings: many}}, nil)
+	c := producer(endpoint.ProducerStats{Bindings: many}, nil)
 	if n := testutil.CollectAndCount(c, "workpulling_flow_worker_in_flight_jobs"); n != 500 {
 		t.Errorf("%d series", n)
 	}
@@ -301,7 +297,7 @@ workpulling_certificate_stale ` + f[0] + "\n"
 func TestEveryMetricIsWellNamed(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(producer(endpoint.ProducerStats{
-		Stats: delivery.Stats{Dropped: map[string]uint64{"stale": 1}}, Refused: map[transport.Label]uint64{transport.LabelForbidden: 1},
+		Dropped: map[string]uint64{"stale": 1}, Refused: map[transport.Label]uint64{transport.LabelForbidden: 1},
 	}, nil))
 	registry.MustRegister(telemetry.NewWorker(func() delivery.ConsumerStatus {
 		return delivery.ConsumerStatus{Flows: []delivery.ConsumerStatus{{Flow: "orders"}}}

@@ -1,16 +1,14 @@
 package builders
 
 import (
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
 // Source is a JobSource of a RabbitMQ queue, with every default set. Its URL is in the Secret broker.
 func Source(name, namespace, flow string) *v1alpha1.JobSource {
 	return &v1alpha1.JobSource{
-		TypeMeta:   typeMeta(v1alpha1.KindJobSource),
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace},
+		TypeMeta: typeMeta(v1alpha1.KindJobSource),
+		Name:     name, Namespace: namespace,
 		Spec: v1alpha1.JobSourceSpec{
 			Flow: flow, RabbitMQ: v1alpha1.RabbitMQSourceSpec{Queue: "jobs"}, Suspend: v1alpha1.SwitchDisabled,
 			CredentialsSecretRef: v1alpha1.CredentialsSecretRef{Name: "broker"},

@@ -17,7 +17,6 @@ import (
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -155,9 +154,9 @@ func (b *Bed) connect(ctx context.Context) error {
 		_, err := b.kubectl.Get(ctx, "delete", "namespace", b.namespace, "--ignore-not-found", "--timeout=3m")
 		return err
 	})
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
+	namespace := &corev1.Namespace{
 		Name: b.namespace, Labels: map[string]string{"pod-security.kubernetes.io/enforce": "restricted"},
-	}}
+	}
 	return b.client.Create(ctx, namespace)
 }
 

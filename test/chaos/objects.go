@@ -101,7 +101,7 @@ func (b *Bed) fillVolume(dir string) error {
 // volume is the run's directory for the pods of every node. It is nobody's to delete.
 func (b *Bed) volume(dir string) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: b.namespace},
+		Name: b.namespace,
 		Spec: corev1.PersistentVolumeSpec{
 			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")},
 			AccessModes:                   []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany},
@@ -114,7 +114,7 @@ func (b *Bed) volume(dir string) *corev1.PersistentVolume {
 
 func (b *Bed) claim() *corev1.PersistentVolumeClaim {
 	return &corev1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: volumeName},
+		Namespace: b.namespace, Name: volumeName,
 		Spec: corev1.PersistentVolumeClaimSpec{
 			AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany}, StorageClassName: ptr.To(""), VolumeName: b.namespace,
 			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}},
@@ -189,7 +189,7 @@ func (b *Bed) pool(f *flow) client.Object {
 			VolumeMounts: []corev1.VolumeMount{{Name: volumeName, MountPath: mountPath}},
 		}},
 		Volumes: []corev1.Volume{{
-			Name: volumeName, VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: volumeName}},
+			Name: volumeName, PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: volumeName},
 		}},
 	}}
 	return pool

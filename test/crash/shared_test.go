@@ -11,7 +11,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -49,7 +48,7 @@ func newSharedBed(t *testing.T, edits ...func(*v1alpha1.WorkPullingFlow)) (conte
 				edit(flow)
 			}
 		},
-		Objects: []client.Object{&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: secret}, StringData: map[string]string{"dsn": dsn}}},
+		Objects: []client.Object{&corev1.Secret{Name: secret, StringData: map[string]string{"dsn": dsn}}},
 	})
 	t.Logf("seed %d", *seed)
 	return ctx, bed, server, dsn

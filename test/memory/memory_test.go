@@ -274,7 +274,7 @@ func (r *run) newProducer(number int) pod {
 	name := fmt.Sprint("producer", number)
 	document := runtimeconfig.Producer{
 		Namespace: "test", Flow: name, FlowUID: name, QueueType: r.queue, Intake: runtimeconfig.IntakeOpen,
-		Delivery:        runtimeconfig.Delivery{BacklogJobs: 100_000_000, BacklogBytes: 1 << 44, MaxAttempts: 20},
+		BacklogJobs: 100_000_000, BacklogBytes: 1 << 44, MaxAttempts: 20,
 		PayloadMaxBytes: protocol.MaxPayloadBytes, DeduplicationSec: 604_800, DeadlineSec: 60, OperationTimeoutSec: 300,
 	}
 	if r.result > 0 {

@@ -66,7 +66,7 @@ func newBed(t *testing.T, queue brokerQueue, strict bool) *bed {
 	d.Namespace, d.Name, d.Flow, d.ProducerAddress, d.ProducerHost = "shop", sourceName, flowName, b.address, sharedsecret.ServerName
 	b.flow = runtimeconfig.Producer{
 		Namespace: "shop", Flow: flowName, FlowUID: "flow-uid", QueueType: "Local", Intake: runtimeconfig.IntakeOpen,
-		Delivery: runtimeconfig.Delivery{BacklogJobs: 10_000, BacklogBytes: 1 << 30, StrictKeys: strict}, DeduplicationSec: 600, PayloadMaxBytes: maxPayload,
+		BacklogJobs: 10_000, BacklogBytes: 1 << 30, StrictKeys: strict, DeduplicationSec: 600, PayloadMaxBytes: maxPayload,
 		Sources: []runtimeconfig.ProducerSource{{Name: sourceName}},
 	}
 	b.configure(func(*runtimeconfig.Producer) {})

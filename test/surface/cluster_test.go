@@ -130,8 +130,8 @@ func (c *cluster) ReviewAccess(
 func podMeta(name, kind, owner string) *metav1.PartialObjectMetadata {
 	yes := true
 	pod := &metav1.PartialObjectMetadata{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace, UID: uidOf(name)},
+		APIVersion: "v1", Kind: "Pod",
+		Name: name, Namespace: namespace, UID: uidOf(name),
 	}
 	if owner != "" {
 		group := map[string]string{v1alpha1.KindWorkerPool: v1alpha1.GroupVersion.String(), "StatefulSet": "apps/v1"}[kind]

@@ -132,7 +132,7 @@ func (w *world) startProducer() {
 			Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "member-uid", BootNonce: "boot"},
 			ConfigFile: document(w.t, dir, runtimeconfig.Producer{
 				Namespace: namespace, Flow: flowName, FlowUID: "flow-uid", QueueType: "Memory", Intake: runtimeconfig.IntakeOpen,
-				Delivery: runtimeconfig.Delivery{BacklogJobs: 10_000, BacklogBytes: 1 << 30, MaxAttempts: 5}, DeduplicationSec: 600,
+				BacklogJobs: 10_000, BacklogBytes: 1 << 30, MaxAttempts: 5, DeduplicationSec: 600,
 				ResultRetentionSec: 600, ResultsMaxBytes: 1 << 20, BackoffInitialMS: 1, BackoffMaxMS: 1,
 				OperatorAddress: w.at[operatorReports], OperatorHost: operatorHost,
 			}),

@@ -10,7 +10,7 @@ import (
 
 func TestMergedGroupsCountEveryType(t *testing.T) {
 	group := func(name string) client.DeadLetterBreakdown {
-		g := client.DeadLetterBreakdown{DeadLetterGroup: client.DeadLetterGroup{Count: 1}}
+		g := client.DeadLetterBreakdown{Count: 1}
 		if name != "" {
 			g.Types = map[string]int{name: 1}
 		}

@@ -161,7 +161,7 @@ func TestIntakeTokenCannotExport(t *testing.T) {
 func TestProgressIsReportedAtIntervals(t *testing.T) {
 	var out strings.Builder
 	var now time.Time
-	p := &progress{progressLine: progressLine{out: &out, now: func() time.Time { now = now.Add(time.Second); return now }}, action: "Exporting"}
+	p := &progress{out: &out, now: func() time.Time { now = now.Add(time.Second); return now }, action: "Exporting"}
 	must(p.finish("Exported", backup.Verify(p.track(generatedSnapshot(5, 1)))))
 	want := "Exporting: 2 jobs (40%)\nExporting: 4 jobs (80%)\nExported: 5 pending, 0 dead-lettered, 0 remembered.\n"
 	if diff := cmp.Diff(want, out.String()); diff != "" {

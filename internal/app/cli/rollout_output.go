@@ -16,7 +16,7 @@ func (o *output) history(out io.Writer, history rollout.History) error {
 	if o.format == "" {
 		return history.Print(out)
 	}
-	list := &appsv1.ControllerRevisionList{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "ControllerRevisionList"}, Items: history}
+	list := &appsv1.ControllerRevisionList{APIVersion: "apps/v1", Kind: "ControllerRevisionList", Items: history}
 	for i := range list.Items {
 		list.Items[i].ManagedFields = nil
 		list.Items[i].TypeMeta = metav1.TypeMeta{APIVersion: "apps/v1", Kind: "ControllerRevision"}

@@ -11,22 +11,20 @@ import (
 func TestStatusText(t *testing.T) {
 	got := describeFlow(flowStatus{
 		Rates: &client.Rates{Stored: 0.5, Confirmed: 12.3, SecondsToEmpty: 200},
-		Status: client.Status{
-			Name: "orders", Namespace: "shop", State: "Running", Queue: "Local", Counts: &client.Counts{Running: 3, Runnable: 2400},
-			Pools: []client.Pool{
-				{Name: "packers", Desired: 2, Ready: 1, Draining: 1},
-				{Name: "spares", Autoscaling: client.ReplicaRange{MaxReplicas: 20}, Scaling: "the first job that waits wakes the pool"},
+		Name:  "orders", Namespace: "shop", State: "Running", Queue: "Local", Counts: &client.Counts{Running: 3, Runnable: 2400},
+		Pools: []client.Pool{
+			{Name: "packers", Desired: 2, Ready: 1, Draining: 1},
+			{Name: "spares", Autoscaling: client.ReplicaRange{MaxReplicas: 20}, Scaling: "the first job that waits wakes the pool"},
+		},
+		Live: &client.Live{
+			WaitSeconds: 61, Totals: client.Totals{Stored: 2500, Confirmed: 97},
+			Workers: []client.Worker{
+				{Name: "packers-a", Connected: true, Draining: true, Slots: 4, Busy: 3, Jobs: []client.RunningJob{
+					{ID: "ann|1", Seconds: 7, Progress: client.Progress{Percent: 40, Message: "\x1b[2J\n"}},
+				}},
+				{Name: "packers-b", Connected: true, Slots: 4, Idle: 4},
 			},
-			Live: &client.Live{
-				WaitSeconds: 61, Totals: client.Totals{Stored: 2500, Confirmed: 97},
-				Workers: []client.Worker{
-					{Name: "packers-a", Connected: true, Draining: true, Slots: 4, Busy: 3, Jobs: []client.RunningJob{
-						{ID: "ann|1", Seconds: 7, Progress: client.Progress{Percent: 40, Message: "\x1b[2J\n"}},
-					}},
-					{Name: "packers-b", Connected: true, Slots: 4, Idle: 4},
-				},
-				Sources: []client.Source{{Name: "sqs", State: "Reading", SetAside: 2, SetAsideMessage: "too large"}},
-			},
+			Sources: []client.Source{{Name: "sqs", State: "Reading", SetAside: 2, SetAsideMessage: "too large"}},
 		},
 	}, "OK: Jobs are moving.\n")
 	want := `OK: Jobs are moving.
@@ -59,8 +57,8 @@ sqs      Reading   unknown         2           too large
 
 func TestStatusBeforeTheLoadShowsLoweredLimitsAndNoFigures(t *testing.T) {
 	got := summarizeFlow(flowStatus{
-		Rates:  &client.Rates{},
-		Status: client.Status{Name: "orders", State: "Loading", Live: &client.Live{LoweredLimits: []string{"of payloads", "of results"}}},
+		Rates: &client.Rates{},
+		Name:  "orders", State: "Loading", Live: &client.Live{LoweredLimits: []string{"of payloads", "of results"}},
 	})
 	want := `Flow:    orders
 State:   Loading

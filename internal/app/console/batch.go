@@ -25,7 +25,7 @@ type batchPage struct {
 func (s *Server) batchView(r *http.Request) (string, any) {
 	query := r.URL.Query()
 	filter := client.JobFilter{Batch: query.Get("id"), State: jobjson.CanonicalState(query.Get("state")), Key: query.Get("key"), Type: query.Get("type")}
-	page := batchPage{jobsPage: jobsPage{flowPage: s.flowPage(r, "batches"), Filter: jobFilter{filter}, Place: placeOf(r)}}
+	page := batchPage{flowPage: s.flowPage(r, "batches"), Filter: jobFilter{filter}, Place: placeOf(r)}
 	flow := s.client.Flow(page.Flow)
 	page.Batch = s.readBatch(r, filter.Batch)
 	if page.Batch.Err != nil {

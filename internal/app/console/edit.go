@@ -96,7 +96,7 @@ func draftToRunAgain(event client.Event) (draft, error) {
 		return strings.HasPrefix(name, "workpulling") || slices.Contains([]string{"time", "traceparent", "tracestate"}, name)
 	})
 	job := client.Submission{ID: newJobID(), ContentType: event.ContentType, Payload: event.Payload, Key: event.Key, Priority: event.Priority}
-	return draft{Event: client.Event{Submission: job, Attributes: event.Attributes}, Again: true}, nil
+	return draft{Submission: job, Attributes: event.Attributes, Again: true}, nil
 }
 
 // JSON returns the draft as the form carries it.

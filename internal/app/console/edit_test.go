@@ -16,7 +16,7 @@ func FuzzUneditedFormChangesNothing(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		d := draft{Event: client.Event{Submission: client.Submission{Payload: []byte(text), ContentType: text, Key: text}}}
+		d := draft{Payload: []byte(text), ContentType: text, Key: text}
 		shown := d.Editable().Text
 		if strings.ContainsAny(shown, "\r\x00") {
 			t.Errorf("a text area would change %q", shown)
@@ -40,7 +40,7 @@ func TestDraftKeepsTheTimesThatLieAhead(t *testing.T) {
 		"expired":  {0, past, client.Submission{ID: "a"}, true},
 	} {
 		got := draftOf(client.Job{Attempts: c.attempts}, client.Event{Submission: c.given}, epoch)
-		if diff := cmp.Diff(draft{Event: client.Event{Submission: c.want}, Expired: c.expired}, got); diff != "" {
+		if diff := cmp.Diff(draft{Submission: c.want, Expired: c.expired}, got); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
@@ -48,11 +48,11 @@ func TestDraftKeepsTheTimesThatLieAhead(t *testing.T) {
 
 func TestRunningAgainMakesAnUnrelatedJob(t *testing.T) {
 	event := client.Event{
-		Submission: client.Submission{ID: "1", Key: "k", NotBefore: epoch, Expires: epoch}, Source: "shop", ReplaceByID: true,
+		ID: "1", Key: "k", NotBefore: epoch, Expires: epoch, Source: "shop", ReplaceByID: true,
 		Attributes: map[string]string{"type": "mail", "time": "t", "workpullingfile": "f"},
 	}
 	got, err := draftToRunAgain(event)
-	want := client.Event{Submission: client.Submission{ID: got.ID, Key: "k"}, Attributes: map[string]string{"type": "mail"}}
+	want := client.Event{ID: got.ID, Key: "k", Attributes: map[string]string{"type": "mail"}}
 	if diff := cmp.Diff(want, got.Event); diff != "" || err != nil || got.ID == event.ID {
 		t.Errorf("id %s, %v: %s", got.ID, err, diff)
 	}
@@ -64,7 +64,7 @@ func TestRunningAgainMakesAnUnrelatedJob(t *testing.T) {
 
 func TestEditedJSONMustParse(t *testing.T) {
 	const original = `{"customer": 7`
-	d := draft{Event: client.Event{Submission: client.Submission{Payload: []byte(original)}}}
+	d := draft{Payload: []byte(original)}
 	for _, c := range []struct {
 		contentType, payload string
 		refused              bool

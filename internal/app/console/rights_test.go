@@ -31,7 +31,7 @@ func rightsWith(t *testing.T, options client.Options, names []string) answer[cli
 		_ = json.NewEncoder(w).Encode(review) // the client reports a failure
 	}))
 	defer server.Close()
-	c, err := client.ForCluster(&rest.Config{Host: server.URL, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}, "shop", options)
+	c, err := client.ForCluster(&rest.Config{Host: server.URL, ContentType: "application/json"}, "shop", options)
 	if err != nil {
 		t.Fatal(err)
 	}

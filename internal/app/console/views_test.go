@@ -42,7 +42,7 @@ func pagesWith(text string) map[string]any {
 	letters := deadLettersPage{flowPage: page, Group: text}
 	letters.Letters.Value.Items = []client.DeadLetter{{ID: text, Reason: text, Type: text}}
 	letters.Groups.Value = summarizeGroups([]client.DeadLetterBreakdown{
-		{DeadLetterGroup: client.DeadLetterGroup{Reason: text, Count: 3}, Types: map[string]int{text: 2, text + "2": 1}},
+		{Reason: text, Count: 3, Types: map[string]int{text: 2, text + "2": 1}},
 	}, epoch)
 	batches := batchesPage{flowPage: page}
 	batches.Batches.Value.Items = []client.Batch{{ID: text, Name: text, State: "open", Total: 2, Counts: client.BatchCounts{Stored: 1, DeadLettered: 1}}}
@@ -50,7 +50,7 @@ func pagesWith(text string) map[string]any {
 	batches.Batches.Value.Items[0].FinalStep = client.FinalStep{ID: text, State: "held", HeldBy: text, HeldByState: "cancelled"}
 	batch := batchPage{jobsPage: jobs, Batch: answer[client.Batch]{Value: batches.Batches.Value.Items[0]}}
 	form := editForm{Flow: "a"}
-	form.Value.Event = client.Event{Submission: client.Submission{ContentType: text, Key: text}, Attributes: map[string]string{text: text}}
+	form.Value.Event = client.Event{ContentType: text, Key: text, Attributes: map[string]string{text: text}}
 	return map[string]any{
 		"batches": batches, "batch": batch, "edit-form": form,
 		"frame": text, "flows": answer[[]client.Status]{Value: []client.Status{status}}, "overview": overview, "jobs": jobs,

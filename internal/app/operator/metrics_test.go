@@ -52,7 +52,7 @@ func reviewer(t *testing.T) *rest.Config {
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
-	return &rest.Config{Host: server.URL, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
+	return &rest.Config{Host: server.URL, ContentType: "application/json"}
 }
 
 // loggedLines counts the lines of controller-runtime's logger, which a process can set only once.

@@ -63,7 +63,7 @@ func (s *slowServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews":
 		answer = authorizationv1.SelfSubjectAccessReview{}
 	case "/api/v1/nodes":
-		answer = metav1.PartialObjectMetadataList{TypeMeta: metav1.TypeMeta{APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadataList"}}
+		answer = metav1.PartialObjectMetadataList{APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadataList"}
 	default:
 		if answer = discovered(r.URL.Path); answer == nil {
 			answer = secret(w, r)
@@ -130,7 +130,7 @@ func TestAnAPIServerThatIsSlowToStartIsWaitedFor(t *testing.T) {
 	options := Defaults()
 	options.Namespace, options.RuntimeImage, options.LeaderElection = "workpulling-system", "workpulling/workpulling:v1", false
 	options.MetricsAddress, options.ProbeAddress = "0", "0"
-	config := &rest.Config{Host: server.URL, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
+	config := &rest.Config{Host: server.URL, ContentType: "application/json"}
 	o, err := New(t.Context(), config, options, Parts{Metrics: prometheus.NewRegistry()}, logr.Discard())
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestConsoleLeavesLoopbackOnRequest(t *testing.T) {
-	r := &run{Options: Options{Console: ":0", Screen: &Screen{Out: io.Discard}}}
+	r := &run{Console: ":0", Screen: &Screen{Out: io.Discard}}
 	if _, err := r.openConsole(nil); !errors.Is(err, console.ErrNotLoopback) {
 		t.Errorf("an address without a host: %v", err)
 	}

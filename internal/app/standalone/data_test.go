@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -25,7 +24,7 @@ func opens(t *testing.T, dir string) *data {
 // What one run keeps the next one finds, and nothing of what was its own.
 func TestData(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	flow := manifest.Flow{WorkPullingFlow: &v1alpha1.WorkPullingFlow{ObjectMeta: metav1.ObjectMeta{Namespace: "run", Name: "token"}}}
+	flow := manifest.Flow{WorkPullingFlow: &v1alpha1.WorkPullingFlow{Namespace: "run", Name: "token"}}
 	uid := func(d *data) string {
 		t.Helper()
 		uid, err := d.uid(flow)

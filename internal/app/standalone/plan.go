@@ -97,11 +97,12 @@ func unknown[V, T any](flag string, said map[string]V, there map[string]T) error
 }
 
 func newPoolPlan(pool manifest.Pool, flows map[string]manifest.Flow, o Options) (poolPlan, error) {
-	p := poolPlan{Pool: pool, replicas: 1, port: o.Ports[pool.Name], appPlan: appPlan{
+	p := poolPlan{
+		Pool: pool, replicas: 1, port: o.Ports[pool.Name],
 		whose: "pool " + pool.Name, commandFlag: "--command " + pool.Name, envFlag: "--env " + pool.Name,
 		at: pool.At, template: pool.Spec.Template, shell: o.Commands[pool.Name], extra: o.Environment[pool.Name],
 		grace: grace(pool.Spec.Template, pool.DrainTimeoutSeconds(), o),
-	}}
+	}
 	if pool.Spec.Replicas != nil {
 		p.replicas = int(*pool.Spec.Replicas)
 	}
@@ -139,11 +140,12 @@ func (p *plan) addSource(flow manifest.Flow, o Options) error {
 		}
 		return nil
 	}
-	s := sourcePlan{Flow: flow, appPlan: appPlan{
+	s := sourcePlan{
+		Flow:  flow,
 		whose: "the producing app of flow " + flow.Name, commandFlag: "--producer-command " + flow.Name, envFlag: "--producer-env " + flow.Name,
 		at: flow.At, template: *template, container: template.Spec.Containers[0], shell: o.ProducerCommands[flow.Name],
 		extra: o.ProducerEnvironment[flow.Name], grace: grace(*template, 0, o),
-	}}
+	}
 	if at := slices.IndexFunc(template.Spec.Containers, func(c corev1.Container) bool { return c.Name == "app" }); at >= 0 {
 		s.container = template.Spec.Containers[at]
 	}

@@ -70,7 +70,7 @@ func TestTheStatusReportsRefusalsOfAFullQueue(t *testing.T) {
 		"another fault": {fault: "timeout", want: "operations of the queue fail: timeout; check the queue's volume"},
 	} {
 		status := openFlow(endpoint.ProducerStats{
-			Stats: delivery.Stats{Phase: delivery.PhaseRunning, QueueFull: c.full}, RecentlyFull: errors.New("no room"),
+			Phase: delivery.PhaseRunning, QueueFull: c.full, RecentlyFull: errors.New("no room"),
 			QueueMessage: c.fault,
 		})
 		if status.Message != c.want {
@@ -87,9 +87,9 @@ func openFlow(stats endpoint.ProducerStats) Status {
 
 func TestAHaltedRunShowsNoCountsAndPromisesNothing(t *testing.T) {
 	var out strings.Builder
-	r := run{Options: Options{Screen: &Screen{Out: &out}}}
+	r := run{Screen: &Screen{Out: &out}}
 	halted := openFlow(endpoint.ProducerStats{
-		Stats: delivery.Stats{Epoch: 1, BacklogJobs: 5}, Failures: map[delivery.Stage]uint64{delivery.StageStore: 1},
+		Epoch: 1, BacklogJobs: 5, Failures: map[delivery.Stage]uint64{delivery.StageStore: 1},
 		Failure: &delivery.Failed{Stage: delivery.StageStore, Cause: errors.New("damaged")},
 	})
 	if err := r.conclude(context.Canceled, []Status{halted}); err != nil {

@@ -44,7 +44,7 @@ func TestDiagnose(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "resize-1"}, Status: tc.status}
+			pod := &corev1.Pod{Namespace: "media", Name: "resize-1", Status: tc.status}
 			if tc.deleted {
 				pod.DeletionTimestamp = ptr.To(metav1.Now())
 			}
@@ -59,9 +59,10 @@ func TestDiagnose(t *testing.T) {
 func TestARuntimeWithoutTheLauncherIsNamed(t *testing.T) {
 	for config, wantHint := range map[string]bool{"a-worker.b" + runtimeconfig.CommandConfigSuffix: true, "a-worker.b": false, "a-worker.command": false} {
 		pod := &corev1.Pod{}
-		pod.Spec.Volumes = []corev1.Volume{{Name: "workpulling-config", VolumeSource: corev1.VolumeSource{
-			ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: config}},
-		}}}
+		pod.Spec.Volumes = []corev1.Volume{{
+			Name:      "workpulling-config",
+			ConfigMap: &corev1.ConfigMapVolumeSource{Name: config},
+		}}
 		pod.Status.InitContainerStatuses = []corev1.ContainerStatus{{
 			Name: runtimeconfig.ContainerInstall, Image: "runtime:1",
 			State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}},
@@ -76,8 +77,8 @@ func TestAFailedPullNamesTheImageOnceAndThePullSecrets(t *testing.T) {
 	image := "r.example/w@sha256:" + strings.Repeat("ab", 32)
 	said := strings.ReplaceAll(`Back-off pulling image "X": ErrImagePull: failed to pull and unpack image "X": failed to resolve reference "X": no basic auth credentials`, "X", image)
 	got := Diagnose(&corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "p"},
-		Spec:       corev1.PodSpec{ImagePullSecrets: []corev1.LocalObjectReference{{Name: "a"}, {Name: "b"}}},
+		Namespace: "media", Name: "p",
+		Spec: corev1.PodSpec{ImagePullSecrets: []corev1.LocalObjectReference{{Name: "a"}, {Name: "b"}}},
 		Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{
 			Name: "app", Image: image, State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: said}},
 		}}},

@@ -59,10 +59,11 @@ func (s *Summary) Ref() queue.JobRef { return queue.JobRef{MessageID: s.ID, Stor
 
 // Info returns what the queue knew about a confirmed job before it forgot the id.
 func (s *Summary) Info() queue.JobInfo {
-	return queue.JobInfo{Status: queue.StatusConfirmed, Row: queue.Row{
+	return queue.JobInfo{
+		Status: queue.StatusConfirmed,
 		JobRef: s.Ref(), Accepted: true, Attempts: s.Attempts, PayloadBytes: s.PayloadBytes, StoredAt: s.StoredAt.Time(),
 		Schedule: protocol.Schedule{Key: s.Key, Priority: s.Priority},
-	}}
+	}
 }
 
 func (s *Summary) addRow(row *queue.Row) {

@@ -152,7 +152,7 @@ func DecodeToWorker(frame *pb.ControllerFrame) (protocol.ToWorker, error) {
 		return protocol.HandBack{BindingID: m.HandBack.GetBindingId(), Count: int(m.HandBack.GetCount())},
 			protocol.CheckID("binding id", m.HandBack.GetBindingId())
 	case *pb.ControllerFrame_Heartbeat:
-		return protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: m.Heartbeat.GetBindingId()}, Watermark: m.Heartbeat.GetWatermark()},
+		return protocol.Heartbeat{BindingID: m.Heartbeat.GetBindingId(), Watermark: m.Heartbeat.GetWatermark()},
 			errors.Join(checkOptionalID("binding id", m.Heartbeat.GetBindingId()), checkOptionalID("watermark", m.Heartbeat.GetWatermark()))
 	case *pb.ControllerFrame_Ended:
 		after, err := duration("retry-after", m.Ended.GetRetryAfterMilliseconds())

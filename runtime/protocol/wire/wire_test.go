@@ -79,7 +79,7 @@ var toWorker = []protocol.ToWorker{
 	protocol.SequencedMessage{BindingID: "b", Deliveries: []protocol.Delivery{{WorkerSeq: 1, StoreSeq: 7, Attempt: 1, History: history.Settings{Logs: true, Inputs: true}, Job: job}}},
 	protocol.SettledAck{BindingID: "b", UpTo: 4, Above: []int64{6, 8}},
 	protocol.HandBack{BindingID: "b", Count: 3},
-	protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: "b"}},
+	protocol.Heartbeat{BindingID: "b"},
 	protocol.BindingEnded{BindingID: "b", Code: protocol.RefusedViolation, Reason: "demand", RetryAfter: time.Second},
 	protocol.RegistrationAck{
 		Session: "s", Nonce: "n", BindingID: "b", Secret: "x", NextSeq: 1, Window: 1, Heartbeat: time.Second, Deadline: time.Minute,

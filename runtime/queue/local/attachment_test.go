@@ -54,7 +54,7 @@ func failedJobs(t *testing.T, dir string) (*local.Queue, queue.Epoch) {
 		store.Submitter = "ann"
 		b.Stores, b.Accepts = append(b.Stores, store), append(b.Accepts, ref)
 		b.Attempts = append(b.Attempts, queue.AttemptRecord{JobRef: ref, Attempts: 1})
-		b.History = append(b.History, queue.JobAttempt{JobRef: ref, Attempt: queue.Attempt{Number: 1, Outcome: protocol.Nacked}})
+		b.History = append(b.History, queue.JobAttempt{JobRef: ref, Number: 1, Outcome: protocol.Nacked})
 		b.Reschedules = append(b.Reschedules, queue.Reschedule{JobRef: ref, NotBefore: tomorrow})
 	}
 	apply(t, q, epoch, b)
@@ -62,7 +62,7 @@ func failedJobs(t *testing.T, dir string) (*local.Queue, queue.Epoch) {
 }
 
 func resultOf(ref queue.JobRef, bytes int) queue.JobResult {
-	return queue.JobResult{JobRef: ref, Output: protocol.Output{Body: make([]byte, bytes), Size: int64(bytes)}}
+	return queue.JobResult{JobRef: ref, Body: make([]byte, bytes), Size: int64(bytes)}
 }
 
 // everyFeature follows failedJobs.
@@ -297,7 +297,7 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 				t.Errorf("exporting: %v", err)
 			}
 
-			history := []queue.JobAttempt{{JobRef: refOf(1), Attempt: queue.Attempt{Number: 2}}}
+			history := []queue.JobAttempt{{JobRef: refOf(1), Number: 2}}
 			apply(t, q, epoch, queue.Batch{History: history, Confirms: []queue.JobRef{refOf(1)}})
 			n, left, err := q.TrimResults(t.Context(), epoch, queue.ResultBounds{}, 10)
 			if n != 2 || left.Results != 0 || left.Bytes != 0 || left.TrimmedTo.IsZero() || err != nil {

@@ -33,7 +33,7 @@ func checkFiles(tx *bolt.Tx, options Options) error {
 	id := string(t.meta.Get(keyFlow))
 	if id != options.FlowUID || !flow.IsZero() && !options.Flow.IsZero() && flow != options.Flow {
 		return fmt.Errorf("%w: %w", ErrOtherFlow, &queue.ForeignError{
-			Summary: queue.Summary{QueueID: id, Jobs: latest.stored, DeadLetters: latest.dead}, Flow: flow,
+			QueueID: id, Jobs: latest.stored, DeadLetters: latest.dead, Flow: flow,
 		})
 	}
 	return nil

@@ -101,7 +101,7 @@ func TestQueueOfAnotherFlowIsDescribedAndUntouched(t *testing.T) {
 		before := readFileSet(dir).String()
 		_, err := local.Open(t.Context(), local.Options{Dir: dir, FlowUID: id, Flow: flow})
 		got, _ := errors.AsType[*queue.ForeignError](err)
-		if diff := cmp.Diff(&queue.ForeignError{Summary: queue.Summary{QueueID: "uid-1", Jobs: 2}, Flow: owner}, got); diff != "" {
+		if diff := cmp.Diff(&queue.ForeignError{QueueID: "uid-1", Jobs: 2, Flow: owner}, got); diff != "" {
 			t.Fatalf("error %v (-want +got)\n%s", err, diff)
 		}
 		if readFileSet(dir).String() != before {

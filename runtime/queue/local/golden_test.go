@@ -79,13 +79,13 @@ func groupWithJobFeatures() *changes {
 	attempt := queue.Attempt{Number: 2, StartedAt: at, Duration: 7, Worker: "pod", Outcome: protocol.Nacked, Reason: "why", Output: output}
 	group := &changes{state: state{epoch: 7, cursor: 302, stored: 3}}
 	for i, d := range []*ledger.Details{details, details, nil} {
-		group.rows = append(group.rows, row{Entry: ledger.Entry{
-			JobRef: queue.JobRef{MessageID: "id", StoreSeq: 300 + int64(i)}, Status: ledger.Stored, Attempts: 2, PayloadBytes: 4, Details: d,
-		}})
+		group.rows = append(group.rows, row{
+			MessageID: "id", StoreSeq: 300 + int64(i), Status: ledger.Stored, Attempts: 2, PayloadBytes: 4, Details: d,
+		})
 	}
 	group.state.callbacks = series{floor: 4, last: 6, count: 1}
 	group.attachments = append(
-		group.state.newResult(queue.StoredResult{JobResult: queue.JobResult{JobRef: ref, Output: output}, Submitter: "ann", StoredAt: at}),
+		group.state.newResult(queue.StoredResult{JobRef: ref, Output: output, Submitter: "ann", StoredAt: at}),
 		attachment{kindHistory.key(300), ledger.AppendAttempt(nil, attempt)},
 		attachment{kindCheckpoint.key(300), []byte("half")},
 		attachment{kindCallback.key(6), ledger.AppendCallback(nil, &queue.Callback{Number: 6, JobRef: ref, Status: "confirmed", Key: "key", At: at})},
@@ -145,7 +145,7 @@ func TestStoredBytesOfJobFeaturesStay(t *testing.T) {
 func groupWithMetadata() *changes {
 	return &changes{
 		state:       state{epoch: 7, cursor: 302},
-		rows:        []row{{Entry: ledger.Entry{JobRef: queue.JobRef{MessageID: "id", StoreSeq: 300}}, deleted: true}},
+		rows:        []row{{MessageID: "id", StoreSeq: 300, deleted: true}},
 		attachments: []attachment{{kindHistory.key(300), nil}},
 		metadata:    []attachment{{metadataKey("set"), []byte("value")}, {metadataKey("gone"), nil}},
 	}

@@ -67,7 +67,7 @@ func (u *unreliable) powerLoss() {
 func memoryJournal(random *rand.Rand, failures int) (*journal, *unreliable) {
 	const half = minHalfBytes
 	u := &unreliable{now: make([]byte, 2*half), synced: make([]byte, 2*half), random: random, failures: failures}
-	return &journal{file: u, journalLayout: journalLayout{half: half, salt: [8]byte{1}}}, u
+	return &journal{file: u, half: half, salt: [8]byte{1}}, u
 }
 
 func record(body []byte) []byte { return append(newRecord(nil), body...) }
@@ -206,7 +206,7 @@ func TestJournalTakesNothingElseForAGroup(t *testing.T) {
 		t.Errorf("%d groups, want the two of the newest generation", len(got))
 	}
 	// A payload in blocks of its own that guesses all but the salt, in a group that was cut off.
-	forger := journal{file: disk, journalLayout: journalLayout{half: j.half}, journalMark: journalMark{generation: j.generation, number: j.number + 1}}
+	forger := journal{file: disk, half: j.half, generation: j.generation, number: j.number + 1}
 	forged := record([]byte("a group?"))
 	binary.BigEndian.PutUint32(forged, journalMagic)
 	binary.BigEndian.PutUint64(forged[8:], forger.generation+1)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/codec"
-	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 // metadataRef names the row that carries a group's metadata through the journal. It comes before the
@@ -24,7 +23,7 @@ func (c *changes) withMetadataRow() *changes {
 		b = append(binary.AppendUvarint(codec.AppendText(b, a.id), uint64(len(a.value))), a.value...)
 	}
 	journalled := *c
-	journalled.rows = append(slices.Clip(c.rows), row{Entry: ledger.Entry{JobRef: metadataRef}, deleted: true, job: b})
+	journalled.rows = append(slices.Clip(c.rows), row{JobRef: metadataRef, deleted: true, job: b})
 	return &journalled
 }
 

@@ -274,7 +274,7 @@ func appendAudit(b []byte, line queue.AuditLine) []byte {
 }
 
 func (r *reader) audit() queue.AuditLine {
-	line := queue.AuditLine{At: r.Time(), JobRef: queue.JobRef{StoreSeq: r.Int64()}}
+	line := queue.AuditLine{At: r.Time(), StoreSeq: r.Int64()}
 	line.Action, line.MessageID, line.Text = r.Text(), r.Text(), r.Text()
 	return line
 }

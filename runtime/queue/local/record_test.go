@@ -18,7 +18,7 @@ var when = time.Date(2026, 11, 30, 1, 2, 3, 4, time.UTC)
 func entries() []ledger.Entry {
 	ref := queue.JobRef{MessageID: "ünïcode", StoreSeq: protocol.MaxSequence}
 	return []ledger.Entry{
-		{JobRef: queue.JobRef{MessageID: "a", StoreSeq: 1}, Status: ledger.Stored, PayloadBytes: 1, StoredAt: when},
+		{MessageID: "a", StoreSeq: 1, Status: ledger.Stored, PayloadBytes: 1, StoredAt: when},
 		{JobRef: ref, Digest: queue.Digest{1, 2, 31: 3}, Status: ledger.DeadLettered, Accepted: true, Attempts: math.MaxInt,
 			Uncounted: 7, PayloadBytes: protocol.MaxPayloadBytes, Reason: "why", StoredAt: when, Since: when.Add(1)},
 		{JobRef: ref, Status: ledger.Confirmed, StoredAt: when},
@@ -62,7 +62,7 @@ func TestRecordsComeBack(t *testing.T) {
 			t.Errorf("error %v, (-want +got)\n%s", err, diff)
 		}
 	}
-	line := queue.AuditLine{Number: 7, At: when, Action: queue.AuditDrop, JobRef: queue.JobRef{MessageID: "a", StoreSeq: 3}, Text: "ann"}
+	line := queue.AuditLine{Number: 7, At: when, Action: queue.AuditDrop, MessageID: "a", StoreSeq: 3, Text: "ann"}
 	if got, err := decodeAudit(seqKey(7), encodeAudit(seqKey(7), line)); err != nil || got != line {
 		t.Errorf("got %+v, error %v, want %+v", got, err, line)
 	}
@@ -147,7 +147,7 @@ func FuzzDecode(f *testing.F) {
 func TestAgingKeysSortByTime(t *testing.T) {
 	var last []byte
 	for _, nanos := range []int64{math.MinInt64 + 1, -2, -1, 0, 1, math.MaxInt64} {
-		key := agingKey(ledger.Entry{JobRef: queue.JobRef{StoreSeq: 1}, Since: time.Unix(0, nanos)})
+		key := agingKey(ledger.Entry{StoreSeq: 1, Since: time.Unix(0, nanos)})
 		if bytes.Compare(last, key) >= 0 {
 			t.Errorf("the key of %d ns does not sort behind the one before", nanos)
 		}

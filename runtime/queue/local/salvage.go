@@ -265,7 +265,7 @@ func (s *salvage) rebuildEntries() {
 // again.
 func (s *salvage) pendingEntry(seq int64, digest queue.Digest, job protocol.Job) *ledger.Entry {
 	e := &ledger.Entry{
-		JobRef: queue.JobRef{MessageID: job.MessageID, StoreSeq: seq}, Digest: digest, Status: ledger.Stored, Accepted: true, StoredAt: s.modified,
+		MessageID: job.MessageID, StoreSeq: seq, Digest: digest, Status: ledger.Stored, Accepted: true, StoredAt: s.modified,
 	}
 	if schedule, _ := protocol.ParseSchedule(job.Headers, s.modified); schedule != nil {
 		e.Details = ledger.NewDetails(ledger.Details{Schedule: *schedule})

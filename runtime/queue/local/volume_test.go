@@ -102,7 +102,7 @@ func TestAFullVolumeDropsAndErases(t *testing.T) {
 	var ends queue.Batch
 	for i, id := range ids {
 		ref := queue.JobRef{MessageID: id, StoreSeq: int64(i + 1)}
-		ends.History = append(ends.History, queue.JobAttempt{JobRef: ref, Attempt: queue.Attempt{Number: 1, Output: output}})
+		ends.History = append(ends.History, queue.JobAttempt{JobRef: ref, Number: 1, Output: output})
 		if i%2 == 0 {
 			ends.DeadLetters = append(ends.DeadLetters, queue.DeadLetterRequest{JobRef: ref})
 		} else {

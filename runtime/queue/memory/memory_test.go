@@ -87,7 +87,7 @@ func settleOneOfThree(t *testing.T, q *memory.Queue, epoch queue.Epoch) {
 		b.Stores = append(b.Stores, request)
 	}
 	b.Confirms = []queue.JobRef{{MessageID: "b", StoreSeq: 2}}
-	b.DeadLetters = []queue.DeadLetterRequest{{JobRef: queue.JobRef{MessageID: "c", StoreSeq: 3}}}
+	b.DeadLetters = []queue.DeadLetterRequest{{MessageID: "c", StoreSeq: 3}}
 	if _, err := q.Apply(t.Context(), epoch, b); err != nil {
 		t.Fatal(err)
 	}

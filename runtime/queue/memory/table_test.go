@@ -115,7 +115,7 @@ func (t *twins) store() {
 		t.last += perFrame * t.random.Int64N(3)
 	}
 	e := ledger.Entry{
-		JobRef: queue.JobRef{MessageID: id, StoreSeq: t.last}, Digest: queue.Digest{byte(t.random.Int()), 31: byte(t.random.Int())},
+		MessageID: id, StoreSeq: t.last, Digest: queue.Digest{byte(t.random.Int()), 31: byte(t.random.Int())},
 		Status: ledger.Stored, StoredAt: t.now, PayloadBytes: len(id),
 	}
 	job := &protocol.Job{MessageID: id, Payload: []byte("payload of " + id), Headers: map[string]string{"for": id}}
@@ -320,7 +320,7 @@ func TestReadJobsOutliveTheirRecords(t *testing.T) {
 	table := newTable()
 	put := func(seq int64, status ledger.Status, before ledger.Entry) ledger.Entry {
 		id := fmt.Sprint("job-", seq)
-		after := ledger.Entry{JobRef: queue.JobRef{MessageID: id, StoreSeq: seq}, Status: status, Accepted: true}
+		after := ledger.Entry{MessageID: id, StoreSeq: seq, Status: status, Accepted: true}
 		table.put(&ledger.Change{Before: before, After: after}, &protocol.Job{MessageID: id, Payload: []byte(id), Headers: map[string]string{"key": id}})
 		return after
 	}

@@ -147,7 +147,7 @@ func (l *tombstoneLog) removeFirst() {
 func (t tombstone) entry(seq int64) ledger.Entry {
 	details, _ := ledger.DecodeDetails(t.details) // add has encoded them
 	return ledger.Entry{
-		JobRef: queue.JobRef{MessageID: string(t.id), StoreSeq: seq}, Digest: t.digest, Status: t.status, Accepted: true,
+		MessageID: string(t.id), StoreSeq: seq, Digest: t.digest, Status: t.status, Accepted: true,
 		Attempts: t.attempts, Since: time.Unix(0, t.since).UTC(), Details: details,
 	}
 }

@@ -192,7 +192,7 @@ func TestHangingServer(t *testing.T) {
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
 	_, _, epoch := load(t, q)
 	store(t, q, epoch, 0, "a", "b")
-	if _, err := q.Apply(t.Context(), epoch, queue.Batch{DeadLetters: []queue.DeadLetterRequest{{JobRef: queue.JobRef{MessageID: "b", StoreSeq: 2}}}}); err != nil {
+	if _, err := q.Apply(t.Context(), epoch, queue.Batch{DeadLetters: []queue.DeadLetterRequest{{MessageID: "b", StoreSeq: 2}}}); err != nil {
 		t.Fatal(err)
 	}
 	ref := queue.JobRef{MessageID: "b", StoreSeq: 2}

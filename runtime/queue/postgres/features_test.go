@@ -22,10 +22,10 @@ import (
 // everyFeature writes all that a job can have, and leaves done confirmed with a result.
 func everyFeature(running, done queue.JobRef, result []byte) queue.Batch {
 	return queue.Batch{
-		History:     []queue.JobAttempt{{JobRef: running, Attempt: queue.Attempt{Number: 1}}, {JobRef: running, Attempt: queue.Attempt{Number: 2}}},
+		History:     []queue.JobAttempt{{JobRef: running, Number: 1}, {JobRef: running, Number: 2}},
 		Reschedules: []queue.Reschedule{{JobRef: running, NotBefore: time.Unix(2e9, 0)}},
 		Checkpoints: []queue.Checkpoint{{JobRef: running, Data: []byte("half")}},
-		Confirms:    []queue.JobRef{done}, Results: []queue.JobResult{{JobRef: done, Output: protocol.Output{Body: result}}},
+		Confirms:    []queue.JobRef{done}, Results: []queue.JobResult{{JobRef: done, Body: result}},
 		Cancels: []queue.Cancel{{JobRef: running, Audit: "test"}}, Callbacks: true,
 	}
 }
@@ -187,13 +187,13 @@ func TestJobFinishesOnAFullDiskWithoutItsResult(t *testing.T) {
 	a, large := refTo(3, "a"), bytes.Repeat([]byte("x"), 1<<20)
 	_, err := q.Apply(t.Context(), epoch, queue.Batch{Checkpoints: []queue.Checkpoint{{JobRef: a, Data: large[:protocol.MaxCheckpointBytes]}}})
 	full(t, "a checkpoint", err, "No space left on device")
-	applied := apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{a}, Results: []queue.JobResult{{JobRef: a, Output: protocol.Output{Body: large}}}})
+	applied := apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{a}, Results: []queue.JobResult{{JobRef: a, Body: large}}})
 	if applied.OmittedResults != 1 {
 		t.Errorf("%d omitted results are counted, want 1", applied.OmittedResults)
 	}
 	got, _, err := q.ReadResult(t.Context(), "a")
 	must(t, err)
-	want := queue.JobResult{JobRef: a, Output: protocol.Output{Size: 1 << 20}, Omitted: queue.OmittedQueueFull}
+	want := queue.JobResult{JobRef: a, Size: 1 << 20, Omitted: queue.OmittedQueueFull}
 	if diff := cmp.Diff(want, got.JobResult); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}

@@ -166,7 +166,7 @@ func TestAFullDiskDropsAndErases(t *testing.T) {
 	dead, done := c.ref(1), c.ref(2)
 	output := protocol.Output{Body: make([]byte, 1000)}
 	apply(t, c.q, c.epoch, queue.Batch{
-		History:     []queue.JobAttempt{{JobRef: dead, Attempt: queue.Attempt{Output: output}}, {JobRef: done, Attempt: queue.Attempt{Output: output}}},
+		History:     []queue.JobAttempt{{JobRef: dead, Output: output}, {JobRef: done, Output: output}},
 		DeadLetters: []queue.DeadLetterRequest{{JobRef: dead}},
 		Confirms:    []queue.JobRef{done},
 		Results:     []queue.JobResult{{JobRef: done, Output: output}},

@@ -27,7 +27,7 @@ func TestCopiedFlowNeitherFencesNorRemovesTheOriginal(t *testing.T) {
 	refused := func(err error, owner queue.FlowName) {
 		t.Helper()
 		got, _ := errors.AsType[*queue.ForeignError](err)
-		if diff := cmp.Diff(&queue.ForeignError{Summary: queue.Summary{QueueID: "flow", Jobs: 1}, Flow: owner}, got); diff != "" {
+		if diff := cmp.Diff(&queue.ForeignError{QueueID: "flow", Jobs: 1, Flow: owner}, got); diff != "" {
 			t.Fatalf("error %v (-want +got)\n%s", err, diff)
 		}
 	}
@@ -60,7 +60,7 @@ func TestListStranded(t *testing.T) {
 	fill("empty", orders)
 	fill("elsewhere", copied, "a")
 	_, err := fill("dead", orders, "a").Apply(t.Context(), 1, queue.Batch{
-		DeadLetters: []queue.DeadLetterRequest{{JobRef: queue.JobRef{MessageID: "a", StoreSeq: 1}}},
+		DeadLetters: []queue.DeadLetterRequest{{MessageID: "a", StoreSeq: 1}},
 	})
 	must(t, err)
 	got, err := fill("own", orders, "a").ListStranded(t.Context())

@@ -10,7 +10,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/runtime/internal/summaries"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
@@ -114,7 +113,7 @@ func TestJobsEndWithTheirSummariesOrWithout(t *testing.T) {
 			applied, err := q.Apply(ctx, epoch, queue.Batch{
 				DeadLetters: []queue.DeadLetterRequest{{JobRef: b}},
 				Confirms:    []queue.JobRef{a},
-				Results:     []queue.JobResult{{JobRef: a, Output: protocol.Output{Body: []byte("kept")}}},
+				Results:     []queue.JobResult{{JobRef: a, Body: []byte("kept")}},
 			})
 			must(t, err)
 			must(t, q.Drop(ctx, epoch, b, "test"))

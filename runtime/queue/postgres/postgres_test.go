@@ -171,7 +171,7 @@ func TestAStartedJobLosesItsExpiry(t *testing.T) {
 		Job:      protocol.Job{MessageID: "a", Payload: []byte("x")},
 		Schedule: &protocol.Schedule{Key: "k", Expires: time.Unix(4e9, 0)},
 	}}})
-	apply(t, q, epoch, queue.Batch{Attempts: []queue.AttemptRecord{{JobRef: queue.JobRef{MessageID: "a", StoreSeq: 1}, Uncounted: 1, Started: true}}})
+	apply(t, q, epoch, queue.Batch{Attempts: []queue.AttemptRecord{{MessageID: "a", StoreSeq: 1, Uncounted: 1, Started: true}}})
 	if rows, _, _ := load(t, q); rows[0].Schedule != (protocol.Schedule{Key: "k"}) {
 		t.Errorf("the schedule is %+v, want only the key", rows[0].Schedule)
 	}

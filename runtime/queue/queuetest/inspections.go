@@ -11,10 +11,11 @@ import (
 )
 
 func (f *fixture) attemptOf(r queue.JobRef, number int) queue.JobAttempt {
-	return queue.JobAttempt{JobRef: r, Attempt: queue.Attempt{
+	return queue.JobAttempt{
+		JobRef: r,
 		Number: number, StartedAt: f.in(time.Duration(number) * time.Second), Duration: 1500 * time.Millisecond, Worker: "worker-1",
 		Outcome: protocol.Nacked, Reason: "500", Output: protocol.Output{ContentType: "text/plain", Body: []byte("oops\x00"), Size: 5000},
-	}}
+	}
 }
 
 var inspections = []scenario{

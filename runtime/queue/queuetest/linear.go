@@ -83,7 +83,7 @@ var contract = porcupine.Model{
 
 // step applies one call, and returns the next state and the expected answer.
 func (w modelState) step(call Call) (modelState, Answer) {
-	next := modelState{epoch: w.epoch, model: model{cursor: w.cursor, jobs: maps.Clone(w.jobs)}}
+	next := modelState{epoch: w.epoch, cursor: w.cursor, jobs: maps.Clone(w.jobs)}
 	if next.jobs == nil {
 		next.jobs = map[string]modelJob{}
 	}

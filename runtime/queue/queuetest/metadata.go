@@ -66,7 +66,7 @@ var metadata = []scenario{
 		refs := f.store("job")
 		f.apply(queue.Batch{Confirms: refs, Callbacks: true})
 		callback := queue.Callback{
-			JobRef: queue.JobRef{MessageID: "ann|may", StoreSeq: 1}, Status: queue.StatusBatchCompleted, Reason: "{}", At: f.clock.Now(),
+			MessageID: "ann|may", StoreSeq: 1, Status: queue.StatusBatchCompleted, Reason: "{}", At: f.clock.Now(),
 		}
 		err := f.features().WriteMetadata(f.Context(), f.epoch, []queue.Metadata{entry("a", "1")}, []queue.Callback{callback})
 		f.equal("error", err, nil)

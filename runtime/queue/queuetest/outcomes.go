@@ -11,7 +11,7 @@ import (
 )
 
 func resultOf(r queue.JobRef, body string) queue.JobResult {
-	return queue.JobResult{JobRef: r, Output: protocol.Output{ContentType: "text/plain", Body: append([]byte(nil), body...), Size: int64(len(body))}}
+	return queue.JobResult{JobRef: r, ContentType: "text/plain", Body: append([]byte(nil), body...), Size: int64(len(body))}
 }
 
 func (f *fixture) confirmWith(results ...queue.JobResult) {
@@ -88,7 +88,7 @@ var results = []scenario{
 	{"the largest, an empty and an omitted result come back as they were", func(f *fixture) {
 		refs := f.store("large", "empty", "omitted", "too large")
 		large := resultOf(refs[0], strings.Repeat("x", protocol.MaxResultBytes))
-		omitted := queue.JobResult{JobRef: refs[2], Output: protocol.Output{Size: 1 << 33}, Omitted: queue.OmittedTooLarge}
+		omitted := queue.JobResult{JobRef: refs[2], Size: 1 << 33, Omitted: queue.OmittedTooLarge}
 		f.confirmWith(large, resultOf(refs[1], ""), omitted)
 		_, err := f.q.Apply(f.Context(), f.epoch, queue.Batch{Confirms: refs[3:], Results: []queue.JobResult{resultOf(refs[3], string(large.Body)+"x")}})
 		f.fails("storing more", err, protocol.ErrInvalid)

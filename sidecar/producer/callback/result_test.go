@@ -12,7 +12,6 @@ import (
 
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -27,22 +26,22 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 		"text": []byte("<é>"), "binary": {0xff}, "redriven": {1},
 		"large": make([]byte, maxReadBytes), "over": make([]byte, maxInlineBytes+1),
 	} {
-		flow.results[id] = queue.StoredResult{JobResult: queue.JobResult{
-			JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Output: protocol.Output{ContentType: "a/b", Body: body, Size: int64(len(body))},
-		}}
+		flow.results[id] = queue.StoredResult{
+			MessageID: id, StoreSeq: 7, ContentType: "a/b", Body: body, Size: int64(len(body)),
+		}
 	}
 	full := slices.Repeat([]byte{0xff}, maxInlineBytes)
 	var pages []string
 	for i := range maxReadBytes/maxInlineBytes + 1 {
 		id := fmt.Sprint("full-", i)
-		pages, flow.results[id] = append(pages, id), queue.StoredResult{JobResult: queue.JobResult{
-			JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Output: protocol.Output{Body: full, Size: maxInlineBytes},
-		}}
+		pages, flow.results[id] = append(pages, id), queue.StoredResult{
+			MessageID: id, StoreSeq: 7, Body: full, Size: maxInlineBytes,
+		}
 	}
-	flow.results["reused"] = queue.StoredResult{JobResult: queue.JobResult{JobRef: queue.JobRef{MessageID: "reused", StoreSeq: 8}}}
-	flow.results["oversized"] = queue.StoredResult{JobResult: queue.JobResult{
-		JobRef: queue.JobRef{MessageID: "oversized", StoreSeq: 7}, Output: protocol.Output{Size: 9}, Omitted: queue.OmittedTooLarge,
-	}}
+	flow.results["reused"] = queue.StoredResult{MessageID: "reused", StoreSeq: 8}
+	flow.results["oversized"] = queue.StoredResult{
+		MessageID: "oversized", StoreSeq: 7, Size: 9, Omitted: queue.OmittedTooLarge,
+	}
 	type sent struct {
 		Result *result
 		Failed bool
@@ -74,7 +73,7 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var attempts []attempt
 			for _, id := range test.ids {
-				c := queue.Callback{JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Status: queue.StatusConfirmed}
+				c := queue.Callback{MessageID: id, StoreSeq: 7, Status: queue.StatusConfirmed}
 				if id == "redriven" { // its result belongs to the outcome after the redrive
 					c.Status = queue.StatusDeadLettered
 				}
@@ -112,9 +111,9 @@ func TestCallbacksKeepUpOnASlowQueue(t *testing.T) {
 		results := map[string]queue.StoredResult{}
 		for i := range perSecond * seconds {
 			id := fmt.Sprint(i/perSecond, "-", i%perSecond)
-			results[id] = queue.StoredResult{JobResult: queue.JobResult{
-				JobRef: queue.JobRef{MessageID: id, StoreSeq: int64(i + 1)}, Output: protocol.Output{Body: []byte("x"), Size: 1},
-			}}
+			results[id] = queue.StoredResult{
+				MessageID: id, StoreSeq: int64(i + 1), Body: []byte("x"), Size: 1,
+			}
 		}
 		f := startFixture(t, &fixture{answer: accept, results: results, latency: 100 * time.Millisecond})
 		for second := range seconds {

@@ -387,7 +387,7 @@ func FuzzRetryAfter(f *testing.F) {
 
 func TestTheCompletionOfABatchHasItsCounts(t *testing.T) {
 	const counts = `"total":3,"counts":{"stored":0,"confirmed":2,"deadLettered":1,"dropped":0,"cancelled":0}`
-	c := queue.Callback{JobRef: queue.JobRef{MessageID: "ann|may", StoreSeq: 7}, Status: queue.StatusBatchCompleted, Reason: "{" + counts + "}", At: time.Unix(0, 0)}
+	c := queue.Callback{MessageID: "ann|may", StoreSeq: 7, Status: queue.StatusBatchCompleted, Reason: "{" + counts + "}", At: time.Unix(0, 0)}
 	body, err := encode(Options{Namespace: "shop", Flow: "orders"}, c, "", nil)
 	want := `{"namespace":"shop","flow":"orders","id":"ann|may","batch":"may","state":"complete",` + counts + `,"at":"1970-01-01T00:00:00Z"}` + "\n"
 	if diff := cmp.Diff(want, string(body)) + cmp.Diff("dev.workpulling.batch.completed", eventType(c)); err != nil || diff != "" {
@@ -409,7 +409,7 @@ func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
 	defer server.Close()
 	s := New(Options{Namespace: "shop", Flow: "orders", Token: "token"})
 	callback := queue.Callback{
-		Number: 3, JobRef: queue.JobRef{MessageID: "größe 1", StoreSeq: 7}, Status: queue.StatusDeadLettered,
+		Number: 3, MessageID: "größe 1", StoreSeq: 7, Status: queue.StatusDeadLettered,
 		Attempts: 2, Reason: "broken", Key: "acme", At: time.Unix(1, 0),
 	}
 	body, err := encode(s.options, callback, "", nil)

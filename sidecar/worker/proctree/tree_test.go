@@ -19,18 +19,18 @@ func TestATreeHasItsOwnProcessesWithParentsFirst(t *testing.T) {
 		}
 	}
 	check([]process{
-		{identity: identity{pid: 1}, group: 1},
-		{identity: identity{pid: 5}, parent: 11, group: 5},
-		{identity: identity{pid: 10}, parent: 1, group: 10},
-		{identity: identity{pid: 11}, parent: 10, group: 11},
-		{identity: identity{pid: 12}, parent: 1, group: 12, mark: 7},
-		{identity: identity{pid: 20}, parent: 1, group: 20, mark: 8},
+		{pid: 1, group: 1},
+		{pid: 5, parent: 11, group: 5},
+		{pid: 10, parent: 1, group: 10},
+		{pid: 11, parent: 10, group: 11},
+		{pid: 12, parent: 1, group: 12, mark: 7},
+		{pid: 20, parent: 1, group: 20, mark: 8},
 	}, 10, 11, 5, 12)
 
 	// 5 has lost its parent, and an unrelated process has the command's pid and group.
 	tree.groupEnded = true
 	check([]process{
-		{identity: identity{pid: 5}, parent: 1, group: 5},
-		{identity: identity{pid: 10, started: 1}, parent: 1, group: 10},
+		{pid: 5, parent: 1, group: 5},
+		{pid: 10, started: 1, parent: 1, group: 10},
 	}, 5)
 }

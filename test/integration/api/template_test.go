@@ -41,17 +41,17 @@ func fillSpec(spec *corev1.PodSpec) {
 		}},
 	}}
 	spec.Volumes = []corev1.Volume{
-		{Name: "scratch", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{
+		{Name: "scratch", EmptyDir: &corev1.EmptyDirVolumeSource{
 			Medium: corev1.StorageMediumMemory, SizeLimit: ptr.To(resource.MustParse("64Mi")),
-		}}},
-		{Name: "all", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+		}},
+		{Name: "all", Projected: &corev1.ProjectedVolumeSource{
 			Sources: []corev1.VolumeProjection{
 				{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Audience: "example", ExpirationSeconds: ptr.To[int64](600), Path: "token"}},
 				{DownwardAPI: &corev1.DownwardAPIProjection{Items: []corev1.DownwardAPIVolumeFile{
 					{Path: "labels", FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: "metadata.labels"}},
 				}}},
 			},
-		}}},
+		}},
 	}
 	spec.InitContainers = []corev1.Container{{
 		Name: "proxy", Image: "example.test/proxy", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways),
@@ -69,7 +69,7 @@ func fillContainer(container *corev1.Container) {
 	container.Env = []corev1.EnvVar{
 		{Name: "MODE", Value: "fast"},
 		{Name: "KEY", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{
-			LocalObjectReference: corev1.LocalObjectReference{Name: "keys"}, Key: "key", Optional: ptr.To(true),
+			Name: "keys", Key: "key", Optional: ptr.To(true),
 		}}},
 	}
 	container.Resources = corev1.ResourceRequirements{
@@ -78,11 +78,11 @@ func fillContainer(container *corev1.Container) {
 	}
 	container.VolumeMounts = []corev1.VolumeMount{{Name: "scratch", MountPath: "/scratch"}}
 	container.LivenessProbe = &corev1.Probe{
-		ProbeHandler:  corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: "/healthz", Port: intstr.FromString("http")}},
+		HTTPGet:       &corev1.HTTPGetAction{Path: "/healthz", Port: intstr.FromString("http")},
 		PeriodSeconds: 5,
 	}
 	container.ReadinessProbe = &corev1.Probe{
-		ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(8080)}},
+		TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(8080)},
 	}
 	container.Lifecycle = &corev1.Lifecycle{PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: 3}}}
 	container.SecurityContext = &corev1.SecurityContext{

@@ -64,7 +64,7 @@ func (e *Environment) Stop() error { return e.stop() }
 
 // Namespace makes a new namespace. The caller deletes it with DeleteNamespace.
 func (e *Environment) Namespace(ctx context.Context, prefix string) (string, error) {
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: prefix + "-"}}
+	namespace := &corev1.Namespace{GenerateName: prefix + "-"}
 	if err := e.Client.Create(ctx, namespace); err != nil {
 		return "", fmt.Errorf("making a namespace: %w", err)
 	}
@@ -73,7 +73,7 @@ func (e *Environment) Namespace(ctx context.Context, prefix string) (string, err
 
 // DeleteNamespace starts the deletion of a namespace.
 func (e *Environment) DeleteNamespace(ctx context.Context, name string) error {
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	namespace := &corev1.Namespace{Name: name}
 	return client.IgnoreNotFound(e.Client.Delete(ctx, namespace))
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	rbacv1 "k8s.io/api/rbac/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
@@ -35,15 +34,15 @@ func OperatorRights(home string) ([]client.Object, error) {
 	subjects := []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: home, Name: operatorAccount}}
 	objects := []client.Object{
 		clusterRole, own,
-		&rbacv1.ClusterRole{ObjectMeta: metav1.ObjectMeta{Name: TokenReviewer(home)}, Rules: []rbacv1.PolicyRule{
+		&rbacv1.ClusterRole{Name: TokenReviewer(home), Rules: []rbacv1.PolicyRule{
 			{APIGroups: []string{"authentication.k8s.io"}, Resources: []string{"tokenreviews"}, Verbs: []string{"create"}},
 		}},
 		&rbacv1.ClusterRoleBinding{
-			ObjectMeta: metav1.ObjectMeta{Name: home}, Subjects: subjects,
+			Name: home, Subjects: subjects,
 			RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: home},
 		},
 		&rbacv1.RoleBinding{
-			ObjectMeta: metav1.ObjectMeta{Namespace: home, Name: operatorAccount}, Subjects: subjects,
+			Namespace: home, Name: operatorAccount, Subjects: subjects,
 			RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: own.Name},
 		},
 	}

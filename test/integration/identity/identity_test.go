@@ -108,17 +108,17 @@ func (s *site) rights() {
 		APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"workpullingflows/jobs"}, ResourceNames: []string{flow}, Verbs: []string{"create"},
 	})
 	name := s.namespace + "-token-reviewer"
-	s.create(&rbacv1.ClusterRole{ObjectMeta: metav1.ObjectMeta{Name: name}, Rules: []rbacv1.PolicyRule{
+	s.create(&rbacv1.ClusterRole{Name: name, Rules: []rbacv1.PolicyRule{
 		{APIGroups: []string{"authentication.k8s.io"}, Resources: []string{"tokenreviews"}, Verbs: []string{"create"}},
 	}})
 	s.create(&rbacv1.ClusterRoleBinding{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, Subjects: subject("producer"),
+		Name: name, Subjects: subject("producer"),
 		RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: name},
 	})
 	s.t.Cleanup(func() {
 		ctx := context.Background()
-		must(s.t, s.env.Client.Delete(ctx, &rbacv1.ClusterRoleBinding{ObjectMeta: metav1.ObjectMeta{Name: name}}))
-		must(s.t, s.env.Client.Delete(ctx, &rbacv1.ClusterRole{ObjectMeta: metav1.ObjectMeta{Name: name}}))
+		must(s.t, s.env.Client.Delete(ctx, &rbacv1.ClusterRoleBinding{Name: name}))
+		must(s.t, s.env.Client.Delete(ctx, &rbacv1.ClusterRole{Name: name}))
 	})
 }
 

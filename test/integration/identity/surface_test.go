@@ -20,7 +20,6 @@ import (
 	"github.com/go-logr/logr"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -57,7 +56,7 @@ func (s *site) open() *realIntake {
 	must(s.t, os.Rename(keyFile, filepath.Join(dir, "tls.key")))
 	text, _, err := runtimeconfig.Marshal(runtimeconfig.Producer{
 		Namespace: s.namespace, Flow: flow, FlowUID: "flow-uid", QueueType: "Memory", Intake: runtimeconfig.IntakeOpen,
-		Delivery: runtimeconfig.Delivery{BacklogJobs: 1000, BacklogBytes: 1 << 30}, DeduplicationSec: 600,
+		BacklogJobs: 1000, BacklogBytes: 1 << 30, DeduplicationSec: 600,
 	})
 	must(s.t, err)
 	must(s.t, os.WriteFile(filepath.Join(dir, "config.json"), []byte(text), 0o600))
@@ -141,7 +140,7 @@ func TestTheIntakeAgainstARealAPIServer(t *testing.T) {
 	elsewhere, err := s.env.Namespace(t.Context(), "elsewhere")
 	must(t, err)
 	t.Cleanup(func() { must(t, s.env.DeleteNamespace(context.Background(), elsewhere)) })
-	s.create(&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "submitter", Namespace: elsewhere}})
+	s.create(&corev1.ServiceAccount{Name: "submitter", Namespace: elsewhere})
 	foreign, err := environment.RequestToken(t.Context(), s.env.Client, elsewhere, "submitter", authenticationv1.TokenRequestSpec{Audiences: []string{audience}})
 	must(t, err)
 	tokens := map[string]string{

@@ -88,7 +88,7 @@ func TestAWorkerTouchesItsOwnLeaseAlone(t *testing.T) {
 	s.create(s.leaseOf(s.two), flows)
 	neighbour := s.client("worker", s.pod("packers-6d4cf56db6-x7k2p", "worker")) // of a Deployment with the pool's name
 	bystander, producer := s.client("plain", s.pod("web-0", "plain")), s.client("plain", s.pod("orders-producer-1", "plain"))
-	all := &client.DeleteAllOfOptions{ListOptions: client.ListOptions{Namespace: s.namespace}}
+	all := &client.DeleteAllOfOptions{Namespace: s.namespace}
 	type row struct {
 		name    string
 		who     client.Client

@@ -131,17 +131,15 @@ func (s *site) client(account string, pod *corev1.Pod) client.Client {
 // leaseOf is the Lease of a pod as its worker makes it.
 func (s *site) leaseOf(pod *corev1.Pod) *coordinationv1.Lease {
 	return &coordinationv1.Lease{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: s.namespace, Name: runtimeconfig.WorkerLeaseName(string(pod.UID)),
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}},
-		},
-		Spec: coordinationv1.LeaseSpec{HolderIdentity: ptr.To(string(pod.UID) + "/boot")},
+		Namespace: s.namespace, Name: runtimeconfig.WorkerLeaseName(string(pod.UID)),
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}},
+		Spec:            coordinationv1.LeaseSpec{HolderIdentity: ptr.To(string(pod.UID) + "/boot")},
 	}
 }
 
 // election is the Lease by which another application elects.
 func election(namespace, name string) *coordinationv1.Lease {
 	return &coordinationv1.Lease{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: coordinationv1.LeaseSpec{HolderIdentity: ptr.To("somebody")},
+		Namespace: namespace, Name: name, Spec: coordinationv1.LeaseSpec{HolderIdentity: ptr.To("somebody")},
 	}
 }

@@ -38,11 +38,9 @@ func requestKind() *unstructured.Unstructured {
 	GinkgoHelper()
 	anything := apiextensionsv1.JSONSchemaProps{Type: "object", XPreserveUnknownFields: ptr.To(true)}
 	crd := &apiextensionsv1.CustomResourceDefinition{
-		TypeMeta: metav1.TypeMeta{APIVersion: apiextensionsv1.SchemeGroupVersion.String(), Kind: "CustomResourceDefinition"},
-		ObjectMeta: metav1.ObjectMeta{
-			Name:        "certificaterequests.cert-manager.io",
-			Annotations: map[string]string{"api-approved.kubernetes.io": "unapproved, a stand-in of a test"},
-		},
+		APIVersion: apiextensionsv1.SchemeGroupVersion.String(), Kind: "CustomResourceDefinition",
+		Name:        "certificaterequests.cert-manager.io",
+		Annotations: map[string]string{"api-approved.kubernetes.io": "unapproved, a stand-in of a test"},
 		Spec: apiextensionsv1.CustomResourceDefinitionSpec{
 			Group: certmanager.Kind.Group, Scope: apiextensionsv1.NamespaceScoped,
 			Names: apiextensionsv1.CustomResourceDefinitionNames{

@@ -24,9 +24,9 @@ var _ = Describe("A disrupted worker", func() {
 		pod = workers(ctx, namespace, poolName)[0]
 		sidecar = n.worker(pod)
 		sidecar.run(1)
-		host = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: namespace, Finalizers: []string{"karpenter.sh/termination"}}}
+		host = &corev1.Node{Name: namespace, Finalizers: []string{"karpenter.sh/termination"}}
 		Expect(env.Client.Create(ctx, host)).To(Succeed())
-		binding := &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}, Target: corev1.ObjectReference{Name: host.Name}}
+		binding := &corev1.Binding{Name: pod.Name, Target: corev1.ObjectReference{Name: host.Name}}
 		Expect(env.Client.SubResource("binding").Create(ctx, &pod, binding)).To(Succeed())
 		// A deletion starts from the API server's cached pod, and an unbound one gets no grace period.
 		Eventually(func() (string, error) {

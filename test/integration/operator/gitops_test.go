@@ -99,7 +99,7 @@ var _ = Describe("GitOps tools", func() {
 		}
 		app(func(c *corev1.Container) {
 			c.Env = []corev1.EnvVar{{Name: "A", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{
-				LocalObjectReference: corev1.LocalObjectReference{Name: "late"}, Key: "a",
+				Name: "late", Key: "a",
 			}}}}
 		})
 		j.expect(ctx, pool, progressing, v1alpha1.ReasonPodConfigInvalid, waiting)

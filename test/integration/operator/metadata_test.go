@@ -62,10 +62,10 @@ func requireLabel(ctx SpecContext, namespace, label string, resources ...string)
 	create(ctx, &admissionv1.ValidatingAdmissionPolicy{ObjectMeta: name, Spec: admissionv1.ValidatingAdmissionPolicySpec{
 		MatchConstraints: &admissionv1.MatchResources{
 			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}},
-			ResourceRules: []admissionv1.NamedRuleWithOperations{{RuleWithOperations: admissionv1.RuleWithOperations{
+			ResourceRules: []admissionv1.NamedRuleWithOperations{{
 				Operations: []admissionv1.OperationType{admissionv1.Create},
-				Rule:       admissionv1.Rule{APIGroups: []string{"*"}, APIVersions: []string{"*"}, Resources: resources},
-			}}},
+				APIGroups:  []string{"*"}, APIVersions: []string{"*"}, Resources: resources,
+			}},
 		},
 		Validations: []admissionv1.Validation{{Expression: fmt.Sprintf("has(object.metadata.labels) && %q in object.metadata.labels", label)}},
 	}})

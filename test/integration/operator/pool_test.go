@@ -79,7 +79,7 @@ var _ = Describe("A pool", func() {
 		before := uids(workers(ctx, namespace, poolName))
 		edit(ctx, namespace, poolName, func(p *v1alpha1.WorkerPool) {
 			p.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "KEY", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{
-				LocalObjectReference: corev1.LocalObjectReference{Name: "api-key"}, Key: "key",
+				Name: "api-key", Key: "key",
 			}}}}
 		})
 		Eventually(poolCondition(ctx, namespace, poolName, v1alpha1.ConditionProgressing)).Should(Equal("False/PodConfigInvalid"))

@@ -109,7 +109,7 @@ var _ = Describe("The rollout command", func() {
 
 		edit(ctx, namespace, poolName, func(p *v1alpha1.WorkerPool) {
 			p.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "KEY", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{
-				LocalObjectReference: corev1.LocalObjectReference{Name: "api-key"}, Key: "key",
+				Name: "api-key", Key: "key",
 			}}}}
 		})
 		Expect(kubectl.succeed(ctx, namespace, "resume", poolName)).To(Equal("workerpool/packers resumed\n"))

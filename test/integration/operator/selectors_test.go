@@ -22,10 +22,10 @@ func requireUniqueSelectors(ctx SpecContext, namespace string) (lift func()) {
 	policy := &admissionv1.ValidatingAdmissionPolicy{ObjectMeta: named("", "unique-selectors"), Spec: admissionv1.ValidatingAdmissionPolicySpec{
 		ParamKind: &admissionv1.ParamKind{APIVersion: "v1", Kind: "Service"},
 		MatchConstraints: &admissionv1.MatchResources{
-			ResourceRules: []admissionv1.NamedRuleWithOperations{{RuleWithOperations: admissionv1.RuleWithOperations{
+			ResourceRules: []admissionv1.NamedRuleWithOperations{{
 				Operations: []admissionv1.OperationType{admissionv1.Create, admissionv1.Update},
-				Rule:       admissionv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"services"}},
-			}}},
+				APIGroups:  []string{""}, APIVersions: []string{"v1"}, Resources: []string{"services"},
+			}},
 		},
 		Validations: []admissionv1.Validation{{
 			Expression: `object.metadata.name == params.metadata.name || object.spec.selector != params.spec.selector ||

@@ -15,7 +15,6 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
@@ -109,8 +108,8 @@ func interfering(act *atomic.Pointer[func()]) func(*rest.Config) *rest.Config {
 func scaledObjectKind() *unstructured.Unstructured {
 	GinkgoHelper()
 	crd := &apiextensionsv1.CustomResourceDefinition{
-		TypeMeta:   metav1.TypeMeta{APIVersion: apiextensionsv1.SchemeGroupVersion.String(), Kind: "CustomResourceDefinition"},
-		ObjectMeta: metav1.ObjectMeta{Name: "scaledobjects.keda.sh"},
+		APIVersion: apiextensionsv1.SchemeGroupVersion.String(), Kind: "CustomResourceDefinition",
+		Name: "scaledobjects.keda.sh",
 		Spec: apiextensionsv1.CustomResourceDefinitionSpec{
 			Group: "keda.sh", Scope: apiextensionsv1.NamespaceScoped,
 			Names: apiextensionsv1.CustomResourceDefinitionNames{Kind: "ScaledObject", ListKind: "ScaledObjectList", Plural: "scaledobjects", Singular: "scaledobject"},

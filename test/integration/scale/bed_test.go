@@ -131,16 +131,16 @@ func (b *bed) authorize() {
 	b.create(rights...)
 	b.allowForwarding()
 	account := func(name string) string {
-		b.create(&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: b.home, Name: name}})
+		b.create(&corev1.ServiceAccount{Namespace: b.home, Name: name})
 		token, err := environment.RequestToken(b.t.Context(), b.env.Client, b.home, name, authenticationv1.TokenRequestSpec{ExpirationSeconds: ptr.To[int64](8 * 3600)})
 		must(b.t, err)
 		return token
 	}
 	b.scraper = newScraper(b.metrics, account("scraper"))
 	b.create(
-		&rbacv1.ClusterRole{ObjectMeta: metav1.ObjectMeta{Name: "scraper"}, Rules: []rbacv1.PolicyRule{{NonResourceURLs: []string{"/metrics"}, Verbs: []string{"get"}}}},
+		&rbacv1.ClusterRole{Name: "scraper", Rules: []rbacv1.PolicyRule{{NonResourceURLs: []string{"/metrics"}, Verbs: []string{"get"}}}},
 		&rbacv1.ClusterRoleBinding{
-			ObjectMeta: metav1.ObjectMeta{Name: "scraper"}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "scraper"},
+			Name: "scraper", RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "scraper"},
 			Subjects: []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: b.home, Name: "scraper"}},
 		},
 	)

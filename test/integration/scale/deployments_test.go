@@ -57,7 +57,7 @@ func (d deployed) populate(s size) {
 		}
 		d.pools[i] = types.NamespacedName{Namespace: namespace, Name: name}
 		return d.env.Client.Create(d.t.Context(), &appsv1.Deployment{
-			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
+			Namespace: namespace, Name: name,
 			Spec: appsv1.DeploymentSpec{
 				Replicas: ptr.To(int32(s.workers)), Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": name}},
 				Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels, Annotations: worker.Annotations}, Spec: worker.Spec},

@@ -82,7 +82,7 @@ func nodeName(i int) string { return fmt.Sprintf("node-%d", i) }
 
 // join makes a ready node.
 func (k *kubelet) join(ctx context.Context, name string) error {
-	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	node := &corev1.Node{Name: name}
 	if err := k.client.Create(ctx, node); err != nil {
 		return err
 	}

@@ -159,16 +159,16 @@ func (s *sidecars) keepLease(ctx context.Context, pod *corev1.Pod) {
 	}
 	unbound := time.Duration(document.LeaseRenewSec) * time.Second
 	bound := max(unbound, time.Duration(document.LeaseRenewBoundSec)*time.Second)
-	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{
+	lease := &coordinationv1.Lease{
 		Namespace: pod.Namespace, Name: runtimeconfig.WorkerLeaseName(string(pod.UID)),
 		Labels: map[string]string{
 			v1alpha1.LabelRole: v1alpha1.RoleWorker, v1alpha1.LabelPool: pod.Labels[v1alpha1.LabelPool], runtimeconfig.LabelManagedBy: runtimeconfig.ManagedByWorker,
 		},
-		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}},
-	}, Spec: coordinationv1.LeaseSpec{
-		HolderIdentity: ptr.To(string(pod.UID) + "/boot"), LeaseTransitions: ptr.To[int32](1),
-		LeaseDurationSeconds: ptr.To(int32(runtimeconfig.LeaseDuration(unbound) / time.Second)), RenewTime: ptr.To(metav1.NowMicro()),
-	}}
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}}, Spec: coordinationv1.LeaseSpec{
+			HolderIdentity: ptr.To(string(pod.UID) + "/boot"), LeaseTransitions: ptr.To[int32](1),
+			LeaseDurationSeconds: ptr.To(int32(runtimeconfig.LeaseDuration(unbound) / time.Second)), RenewTime: ptr.To(metav1.NowMicro()),
+		},
+	}
 	if err := s.client.Create(ctx, lease); err != nil && ctx.Err() == nil {
 		s.t.Logf("making the Lease of %s: %v", pod.Name, err)
 	}

@@ -196,7 +196,7 @@ func (s *site) startProducer() runtimeconfig.WorkerFlow {
 		Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "producer", BootNonce: "boot"},
 		ConfigFile: write(s.t, runtimeconfig.Producer{
 			Namespace: s.namespace, Flow: flow, FlowUID: "flow", QueueType: "Memory", Intake: runtimeconfig.IntakeOpen,
-			Delivery: runtimeconfig.Delivery{BacklogJobs: 1000, BacklogBytes: 1 << 20},
+			BacklogJobs: 1000, BacklogBytes: 1 << 20,
 		}),
 		CAFile: s.authority.CAFile(), TLSDir: dir, TokenFile: tokenFile, APIDir: apiDir, DataDir: s.t.TempDir(),
 		LossFile: filepath.Join(dir, "loss"), HaltFile: filepath.Join(dir, "failure.json"),

@@ -114,7 +114,7 @@ func (p *Plan) poolVolumes() (token, ca *corev1.Volume) {
 	token.Projected = &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
 		Audience: runtimeconfig.TokenAudience, ExpirationSeconds: ptr.To[int64](poolTokenSeconds), Path: path.Base(runtimeconfig.TokenFile),
 	}}}}
-	ca.ConfigMap = &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: runtimeconfig.CAConfigMapName}}
+	ca.ConfigMap = &corev1.ConfigMapVolumeSource{Name: runtimeconfig.CAConfigMapName}
 	return token, ca
 }
 

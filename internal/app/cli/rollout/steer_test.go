@@ -38,13 +38,11 @@ func revision(t *testing.T, number int64, image, cause string) *appsv1.Controlle
 		t.Fatal(err)
 	}
 	c := &appsv1.ControllerRevision{
-		TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "ControllerRevision"},
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: "shop", Name: fmt.Sprintf("packers-%d", number),
-			Labels: map[string]string{v1alpha1.LabelPool: "packers", v1alpha1.LabelRevision: fmt.Sprint(number)},
-			OwnerReferences: []metav1.OwnerReference{
-				*metav1.NewControllerRef(state(nil), v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool)),
-			},
+		APIVersion: "apps/v1", Kind: "ControllerRevision",
+		Namespace: "shop", Name: fmt.Sprintf("packers-%d", number),
+		Labels: map[string]string{v1alpha1.LabelPool: "packers", v1alpha1.LabelRevision: fmt.Sprint(number)},
+		OwnerReferences: []metav1.OwnerReference{
+			*metav1.NewControllerRef(state(nil), v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool)),
 		},
 		Revision: number, Data: runtime.RawExtension{Raw: data},
 	}

@@ -35,7 +35,7 @@ type table struct {
 
 // sampleTable reads ahead in whole records, so that the sample does not end within a cell.
 func sampleTable(lines *lineReader, delimiter rune, options Options, limit int) table {
-	t := table{layout: layout{delimiter: delimiter, quotes: options.Quotes}}
+	t := table{delimiter: delimiter, quotes: options.Quotes}
 	records := newRecordReader(lines.preview(), t.layout).take(limit)
 	if len(records) == 0 {
 		return t

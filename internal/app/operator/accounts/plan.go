@@ -34,7 +34,7 @@ func planAccount(namespace string, role access.Role, pods []string) account {
 	}
 	return account{
 		serviceAccount: &corev1.ServiceAccount{
-			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: role.Name()}, AutomountServiceAccountToken: ptr.To(false),
+			Namespace: namespace, Name: role.Name(), AutomountServiceAccountToken: ptr.To(false),
 		},
 		role: &rbacv1.Role{ObjectMeta: rights, Rules: rules},
 		binding: &rbacv1.RoleBinding{

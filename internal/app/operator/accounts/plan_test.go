@@ -11,7 +11,6 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/tools/events"
@@ -52,8 +51,8 @@ func TestViewersForwardOnlyToPodsWithNothingElse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			test.first.Name = both[0]
 			got := planForwarding([]appsv1.StatefulSet{{
-				ObjectMeta: metav1.ObjectMeta{Name: "a-producer"},
-				Spec:       appsv1.StatefulSetSpec{Replicas: ptr.To[int32](2), Template: corev1.PodTemplateSpec{Spec: test.template}},
+				Name: "a-producer",
+				Spec: appsv1.StatefulSetSpec{Replicas: ptr.To[int32](2), Template: corev1.PodTemplateSpec{Spec: test.template}},
 			}}, []corev1.Pod{test.first})
 			if diff := cmp.Diff([][]string{test.want, nil, both}, [][]string{got[access.Viewer], got[access.Submitter], got[access.Admin]}); diff != "" {
 				t.Errorf("the pods of viewer, submitter and admin (-want +got):\n%s", diff)
@@ -65,8 +64,8 @@ func TestViewersForwardOnlyToPodsWithNothingElse(t *testing.T) {
 func TestOnlyAChangeOfSharingIsReconciled(t *testing.T) {
 	pod := func(role, container string) *corev1.Pod {
 		return &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{v1alpha1.LabelRole: role}},
-			Status:     corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{Name: container}}},
+			Labels: map[string]string{v1alpha1.LabelRole: role},
+			Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{Name: container}}},
 		}
 	}
 	alone, shared := pod(v1alpha1.RoleProducer, runtimeconfig.ContainerGateway), pod(v1alpha1.RoleProducer, "mesh")
@@ -89,11 +88,11 @@ func TestAccountsFollowFlowsAndSpareForeignOnes(t *testing.T) {
 	g, ctx := gomega.NewWithT(t), t.Context()
 	scheme := runtime.NewScheme()
 	g.Expect(errors.Join(clientgoscheme.AddToScheme(scheme), v1alpha1.AddToScheme(scheme))).To(gomega.Succeed())
-	flow := &v1alpha1.WorkPullingFlow{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "a"}}
-	foreign := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: access.Admin.Name()}}
-	set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{
+	flow := &v1alpha1.WorkPullingFlow{Namespace: "shop", Name: "a"}
+	foreign := &corev1.ServiceAccount{Namespace: "shop", Name: access.Admin.Name()}
+	set := &appsv1.StatefulSet{
 		Namespace: "shop", Name: "a-producer", Labels: map[string]string{v1alpha1.LabelRole: v1alpha1.RoleProducer},
-	}}
+	}
 	// This operator does not hold the right to forward ports.
 	api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(flow, foreign, set).WithInterceptorFuncs(interceptor.Funcs{
 		Create: func(ctx context.Context, c client.WithWatch, obj client.Object, options ...client.CreateOption) error {
@@ -108,7 +107,7 @@ func TestAccountsFollowFlowsAndSpareForeignOnes(t *testing.T) {
 	}).Build()
 	recorder := events.NewFakeRecorder(1)
 	r := &Reconciler{Keeper: children.Keeper{Client: api, Live: api}, Recorder: recorder}
-	request := reconcile.Request{NamespacedName: client.ObjectKey{Name: "shop"}}
+	request := reconcile.Request{Name: "shop"}
 
 	g.Expect(r.Reconcile(ctx, request)).Error().To(gomega.MatchError(gomega.ContainSubstring("belongs to something else")))
 	g.Expect(recorder.Events).To(gomega.Receive(gomega.ContainSubstring("AccountRefused The command line cannot use the role workpulling-admin")))

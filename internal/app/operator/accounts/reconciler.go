@@ -44,7 +44,7 @@ type Reconciler struct {
 // SetupWithManager registers the reconciler as a controller.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Options) error {
 	namespace := handler.EnqueueRequestsFromMapFunc(func(_ context.Context, obj client.Object) []reconcile.Request {
-		return []reconcile.Request{{NamespacedName: client.ObjectKey{Name: obj.GetNamespace()}}}
+		return []reconcile.Request{{Name: obj.GetNamespace()}}
 	})
 	specChanged := builder.WithPredicates(predicate.GenerationChangedPredicate{})
 	ours := builder.WithPredicates(predicate.NewPredicateFuncs(func(obj client.Object) bool {

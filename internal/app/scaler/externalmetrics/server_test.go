@@ -33,7 +33,7 @@ func fakeAPIServer(t *testing.T, clientCA string) *httptest.Server {
 		t.Fatal(err)
 	}
 	trust := corev1.ConfigMap{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"}, ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "extension-apiserver-authentication", ResourceVersion: "1"},
+		APIVersion: "v1", Kind: "ConfigMap", Namespace: "kube-system", Name: "extension-apiserver-authentication", ResourceVersion: "1",
 		Data: map[string]string{
 			"requestheader-client-ca-file": string(bundle), "requestheader-allowed-names": `["aggregator"]`,
 			"requestheader-username-headers": `["X-Remote-User"]`, "requestheader-group-headers": `["X-Remote-Group"]`,
@@ -57,9 +57,10 @@ func fakeAPIServer(t *testing.T, clientCA string) *httptest.Server {
 			review.Status.Allowed = review.Spec.User == "reader" && asked != nil && asked.Namespace == "shop" && asked.Group == "external.metrics.k8s.io" && asked.Verb == "list"
 			answer = review
 		case r.URL.Query().Get("watch") != "":
-			end := corev1.ConfigMap{TypeMeta: trust.TypeMeta, ObjectMeta: metav1.ObjectMeta{
+			end := corev1.ConfigMap{
+				TypeMeta:        trust.TypeMeta,
 				ResourceVersion: "1", Annotations: map[string]string{metav1.InitialEventsAnnotationKey: "true"},
-			}}
+			}
 			_ = json.NewEncoder(w).Encode(map[string]any{"type": "ADDED", "object": trust})
 			_ = json.NewEncoder(w).Encode(map[string]any{"type": "BOOKMARK", "object": end})
 			w.(http.Flusher).Flush()
@@ -68,7 +69,7 @@ func fakeAPIServer(t *testing.T, clientCA string) *httptest.Server {
 		case strings.HasSuffix(path, "/extension-apiserver-authentication"):
 			answer = trust
 		default:
-			answer = corev1.ConfigMapList{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMapList"}, ListMeta: metav1.ListMeta{ResourceVersion: "1"}, Items: []corev1.ConfigMap{trust}}
+			answer = corev1.ConfigMapList{APIVersion: "v1", Kind: "ConfigMapList", ResourceVersion: "1", Items: []corev1.ConfigMap{trust}}
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	}))

@@ -53,7 +53,7 @@ func New[J Job[J]](newJob func() J) *Backlog[J] {
 		delayed:  container.NewHeap(byDue[J], moved),
 		wanted:   container.NewHeap(byRank[J], moved),
 		unnamed:  map[int64]*Entry[J]{},
-		indexed:  indexed[J]{index: schedule.New(schedule.Limits{}), resident: map[schedule.ID]*Entry[J]{}},
+		index:    schedule.New(schedule.Limits{}), resident: map[schedule.ID]*Entry[J]{},
 	}
 }
 

@@ -180,7 +180,7 @@ func (m *model) newMeta() Meta {
 
 func (m *model) add() {
 	meta := m.newMeta()
-	j := &modelJob{Meta: meta, loaded: true, job: &testJob{Entry: Entry[*testJob]{Meta: meta, Body: bodyOf(meta.Seq)}}}
+	j := &modelJob{Meta: meta, loaded: true, job: &testJob{Meta: meta, Body: bodyOf(meta.Seq)}}
 	if m.random.IntN(3) == 0 {
 		j.job.Body.Payload, j.loaded, j.cold = nil, false, true
 	}

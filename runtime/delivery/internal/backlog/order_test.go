@@ -11,7 +11,7 @@ func TestDelaysYieldOnlyWhileThereAreFewRetries(t *testing.T) {
 	for postponed, want := range map[int64]int64{maxPostponed - 1: maxPostponed, maxPostponed: 1} {
 		b := New(func() *testJob { return new(testJob) })
 		newJob := func(seq int64) *testJob {
-			return &testJob{Entry: Entry[*testJob]{Meta: Meta{Seq: seq}, Body: bodyOf(seq), Postponed: seq <= postponed}}
+			return &testJob{Seq: seq, Body: bodyOf(seq), Postponed: seq <= postponed}
 		}
 		for seq := range postponed {
 			b.Delay(newJob(seq+1), waits.Delay, time.Second)
@@ -29,7 +29,7 @@ func TestAPostponedJobPassesAFailedOneButNoOlderUntriedOne(t *testing.T) {
 	for untried, want := range map[int64]int64{2: 1, 4: 3} {
 		b := New(func() *testJob { return new(testJob) })
 		newJob := func(seq int64) *testJob {
-			return &testJob{Entry: Entry[*testJob]{Meta: Meta{Seq: seq}, Body: bodyOf(seq)}}
+			return &testJob{Seq: seq, Body: bodyOf(seq)}
 		}
 		failed, postponed := newJob(1), newJob(3)
 		failed.failed, postponed.Postponed = 1, true

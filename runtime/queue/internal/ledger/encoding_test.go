@@ -41,7 +41,7 @@ var encodings = map[string]interface {
 		"0317979cfe362a00058101020177017203612f62c801027879" + "00800000000000000000000000000000", AppendHistory, DecodeHistory,
 	},
 	"result": encoding[queue.StoredResult]{
-		queue.StoredResult{JobResult: queue.JobResult{JobRef: job, Output: output, Omitted: "o"}, Submitter: "ann", StoredAt: moment},
+		queue.StoredResult{JobRef: job, Output: output, Omitted: "o", Submitter: "ann", StoredAt: moment},
 		"026964ac0217979cfe362a000503616e6e016f03612f62c801027879",
 		func(b []byte, r queue.StoredResult) []byte { return AppendResult(b, &r) }, DecodeResult,
 	},

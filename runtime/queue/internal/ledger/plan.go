@@ -260,7 +260,7 @@ func (p *planner) append(job int, s submission) int64 {
 	p.cursor++
 	c := p.touch(p.slot(s.id))
 	c.Job, c.After = job, Entry{
-		JobRef: queue.JobRef{MessageID: s.id, StoreSeq: p.cursor},
+		MessageID: s.id, StoreSeq: p.cursor,
 		Digest: s.digest, Status: Stored, PayloadBytes: s.payloadBytes, StoredAt: p.now,
 	}
 	if s.scheduled() {

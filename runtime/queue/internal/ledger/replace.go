@@ -28,6 +28,6 @@ func (p *planner) replace(n int, r *protocol.Replacement, plan *Plan) bool {
 	}
 	plan.Audit = append(plan.Audit, p.auditLine(queue.AuditReplace, old.JobRef, r.Audit)...)
 	p.forgotten = append(p.forgotten, old.StoreSeq)
-	c.After, p.altered[n] = Entry{JobRef: queue.JobRef{MessageID: old.MessageID}}, true
+	c.After, p.altered[n] = Entry{MessageID: old.MessageID}, true
 	return true
 }

@@ -13,9 +13,9 @@ const hash = "0123456789abcdef01234567"
 func TestLookalikeIDsDisplaceNoSource(t *testing.T) {
 	tally := Tally{IsSource: func(name string) bool { return name == "inbox" }}
 	for i := range 2 * maxUnknown {
-		tally.Add(queue.Row{JobRef: queue.JobRef{MessageID: fmt.Sprint("user-", i, "|order|", hash), StoreSeq: int64(i + 2)}})
+		tally.Add(queue.Row{MessageID: fmt.Sprint("user-", i, "|order|", hash), StoreSeq: int64(i + 2)})
 	}
-	tally.Add(queue.Row{JobRef: queue.JobRef{MessageID: "inbox|7|" + hash, StoreSeq: 1}})
+	tally.Add(queue.Row{MessageID: "inbox|7|" + hash, StoreSeq: 1})
 	if got := tally.Of("inbox"); got != (Counts{Unfinished: 1}) || len(tally.sources) != maxUnknown+1 {
 		t.Errorf("the source has %+v, and %d names are counted", got, len(tally.sources))
 	}
