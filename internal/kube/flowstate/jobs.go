@@ -146,7 +146,7 @@ func (f Flow) waitingSuspect(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonJobHeldBack,
 		fmt.Sprintf("job %q was running when its worker crashed or asked to be replaced, and is held back until a worker can be spared", s.GetWaitingSuspect()),
-		"add a worker (with autoscaling, raise minReplicas), cancel the job, or start it with "+
+		"it starts by itself; if this lasts, "+f.Either("add a worker (with autoscaling, raise minReplicas)", "add a worker with --replicas")+", or start it with "+
 			f.jobCommand("retry", s.GetWaitingSuspect())+" once a worker runs no other such job").
 		about(Subject{Job: s.GetWaitingSuspect()})
 }
