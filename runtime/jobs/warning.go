@@ -24,7 +24,7 @@ const (
 	// maxNeighbours bounds the jobs that are read for the warning about one job.
 	maxNeighbours = 20
 
-	failingRemedy = "Jobs that keep failing can pause their pool, and then take hours to end. Fix the handler or the inputs, " +
+	failingRemedy = "Jobs that keep failing can pause their pool, and then take hours to end. Fix the handler or the inputs and retry the jobs, " +
 		"reject bad input (status 422, or Reject in the SDKs), cancel the jobs, or set the flow's " +
 		"spec.redelivery.pausePolicy to Never, so that each failure uses an attempt. If a worker is at fault, the flow's status names it."
 )
