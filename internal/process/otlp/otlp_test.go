@@ -177,7 +177,7 @@ func TestValuesThatTheSDKRefusesAreLoggedOnceWithoutSecrets(t *testing.T) {
 	})
 	p.span(t)
 	p.stop()
-	for text, want := range map[string]int{"sampler: sometimes": 1, "parse headers": 1, "[team]": 1, "parse duration": 1, "secret": 0} {
+	for text, want := range map[string]int{"unsupported sampler": 1, "parse headers": 1, "partial resource": 1, "parse duration": 1, "secret": 0} {
 		if p.logged(text) != want {
 			t.Errorf("%q is not logged %d times: %q", text, want, p.errors)
 		}

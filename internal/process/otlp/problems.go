@@ -63,7 +63,7 @@ var sdkErrors = []struct {
 	{"sampler argument", []string{"OTEL_TRACES_SAMPLER_ARG"}},
 	{"trace ID ratio", []string{"OTEL_TRACES_SAMPLER_ARG"}},
 	{"partial resource", []string{"OTEL_RESOURCE_ATTRIBUTES"}},
-	{"invalid URL escape", []string{"OTEL_RESOURCE_ATTRIBUTES"}},
+	{"resource attribute value", []string{"OTEL_RESOURCE_ATTRIBUTES"}},
 }
 
 func exporterVariables(option string) []string {
@@ -92,7 +92,7 @@ func (p *problemLog) Error(err error, message string, _ ...any) {
 // the count of spans that the batch processor dropped.
 func (p *problemLog) Info(_ int, message string, pairs ...any) {
 	for pair := range slices.Chunk(pairs, 2) {
-		if name, _ := pair[0].(string); strings.Contains(message, "number value expected") && p.pace.Due(name) {
+		if name, _ := pair[len(pair)-1].(string); strings.Contains(message, "number value expected") && p.pace.Due(name) {
 			p.log.Error(errNotNumber, name+ignored)
 		}
 		total, isCount := pair[len(pair)-1].(uint32)
