@@ -6,5 +6,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Whatever a test starts has ended with it.
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// Whatever a test starts has ended with it. Only net/http keeps a connection for half a second after a body that breaks off.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
+}
