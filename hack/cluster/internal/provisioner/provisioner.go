@@ -60,7 +60,7 @@ func (p *Provisioner) volumeFor(claim *v1.PersistentVolumeClaim, class *storagev
 		reclaim = *class.ReclaimPolicy
 	}
 	return &v1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{provisionedBy: p.Name}},
+		Name: name, Annotations: map[string]string{provisionedBy: p.Name},
 		Spec: v1.PersistentVolumeSpec{
 			StorageClassName:              class.Name,
 			PersistentVolumeReclaimPolicy: reclaim,

@@ -22,10 +22,8 @@ const name = "example.test/directory"
 func claim(change func(*v1.PersistentVolumeClaim)) *v1.PersistentVolumeClaim {
 	class := "standard"
 	c := &v1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: "ns", Name: "data", UID: "1234",
-			Annotations: map[string]string{"volume.kubernetes.io/storage-provisioner": name},
-		},
+		Namespace: "ns", Name: "data", UID: "1234",
+		Annotations: map[string]string{"volume.kubernetes.io/storage-provisioner": name},
 		Spec: v1.PersistentVolumeClaimSpec{
 			StorageClassName: &class, AccessModes: []v1.PersistentVolumeAccessMode{v1.ReadWriteOncePod},
 			Resources: v1.VolumeResourceRequirements{Requests: v1.ResourceList{v1.ResourceStorage: resource.MustParse("1Gi")}},
@@ -55,7 +53,7 @@ func TestWaits(t *testing.T) {
 }
 
 func TestAClaimGetsAVolumeAndAReleasedVolumeGoes(t *testing.T) {
-	client := fake.NewClientset(&storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "standard"}})
+	client := fake.NewClientset(&storagev1.StorageClass{Name: "standard"})
 	p := &Provisioner{Client: client, Name: name, Root: t.TempDir()}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -105,9 +103,9 @@ func TestReleased(t *testing.T) {
 	p := &Provisioner{Name: name}
 	volume := func(by string, phase v1.PersistentVolumePhase, policy v1.PersistentVolumeReclaimPolicy) *v1.PersistentVolume {
 		return &v1.PersistentVolume{
-			ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{provisionedBy: by}},
-			Spec:       v1.PersistentVolumeSpec{PersistentVolumeReclaimPolicy: policy},
-			Status:     v1.PersistentVolumeStatus{Phase: phase},
+			Annotations: map[string]string{provisionedBy: by},
+			Spec:        v1.PersistentVolumeSpec{PersistentVolumeReclaimPolicy: policy},
+			Status:      v1.PersistentVolumeStatus{Phase: phase},
 		}
 	}
 	for what, c := range map[string]struct {

@@ -77,11 +77,11 @@ func (p Process) Kill(limit time.Duration) error {
 // parseStat reads state and start time from /proc/<pid>/stat. The command name in it may hold anything, so the fields are
 // counted from its closing parenthesis.
 func parseStat(stat []byte) (status byte, start uint64, err error) {
-	end := bytes.LastIndexByte(stat, ')')
-	if end < 0 {
+	_, rest, found := bytes.CutLast(stat, []byte(")"))
+	if !found {
 		return 0, 0, errors.New("no command name")
 	}
-	fields := strings.Fields(string(stat[end+1:]))
+	fields := strings.Fields(string(rest))
 	if len(fields) < 20 {
 		return 0, 0, fmt.Errorf("only %d fields", len(fields))
 	}
