@@ -29,7 +29,7 @@ func (b *bench) startAdapter(ctx context.Context) error {
 	routes := http.NewServeMux()
 	routes.HandleFunc("GET /apis/"+version, func(w http.ResponseWriter, _ *http.Request) {
 		respond(w, metav1.APIResourceList{
-			TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "APIResourceList"}, GroupVersion: version,
+			APIVersion: "v1", Kind: "APIResourceList", GroupVersion: version,
 			APIResources: []metav1.APIResource{{Name: "jobs", Namespaced: true, Kind: "ExternalMetricValueList", Verbs: []string{"get"}}},
 		})
 	})
@@ -40,8 +40,8 @@ func (b *bench) startAdapter(ctx context.Context) error {
 			return
 		}
 		respond(w, metrics.ExternalMetricValueList{
-			TypeMeta: metav1.TypeMeta{APIVersion: version, Kind: "ExternalMetricValueList"},
-			Items:    []metrics.ExternalMetricValue{{MetricName: "jobs", Timestamp: metav1.Now(), Value: *resource.NewQuantity(value, resource.DecimalSI)}},
+			APIVersion: version, Kind: "ExternalMetricValueList",
+			Items: []metrics.ExternalMetricValue{{MetricName: "jobs", Timestamp: metav1.Now(), Value: *resource.NewQuantity(value, resource.DecimalSI)}},
 		})
 	})
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: routes}}

@@ -89,8 +89,8 @@ func (r *record) area(count func(time.Duration) int, fill color.Color) *plotter.
 
 func marker(at time.Duration, top float64) *plotter.Line {
 	return &plotter.Line{
-		XYs:       plotter.XYs{{X: at.Seconds()}, {X: at.Seconds(), Y: top}},
-		LineStyle: draw.LineStyle{Color: color.Black, Width: 1, Dashes: []vg.Length{3, 3}},
+		XYs:   plotter.XYs{{X: at.Seconds()}, {X: at.Seconds(), Y: top}},
+		Color: color.Black, Width: 1, Dashes: []vg.Length{3, 3},
 	}
 }
 

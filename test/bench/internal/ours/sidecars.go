@@ -241,7 +241,7 @@ func (s *Sidecars) flow() runtimeconfig.Producer {
 		Replicas: 1, QueueKey: toldDatabase, // what is told is a file in QueueDir
 
 		Namespace: namespace, Flow: flowName, FlowUID: flowUID, QueueType: queueType, Intake: runtimeconfig.IntakeOpen,
-		Delivery:         runtimeconfig.Delivery{BacklogJobs: 1_000_000, BacklogBytes: 1 << 30, MaxAttempts: 20},
+		BacklogJobs: 1_000_000, BacklogBytes: 1 << 30, MaxAttempts: 20,
 		DeduplicationSec: int64(deduplication / time.Second), Sources: s.sources,
 		KeepLogs: s.History, KeepInputs: s.History,
 		OperatorAddress: "127.0.0.1:9", OperatorHost: "operator", // nobody is there, and nothing needs it
