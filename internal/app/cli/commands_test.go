@@ -192,7 +192,7 @@ func TestDeadLettersAreFoundRedrivenAndDropped(t *testing.T) {
 	s.prints("dead-letters redrive jobs --all", 0, `Redrove 2 dead letters`)
 	s.prints("jobs result jobs bad2 --wait", 0, `^bad2\n$`)
 	s.prints("jobs payload jobs bad2", exitFailed, `^workpulling: the job has finished, and its payload`)
-	s.prints("jobs retry jobs bad2", exitFailed, `has finished \(succeeded\)`)
+	s.prints("jobs retry jobs bad2", exitFailed, `has finished \(succeeded\).*only if it must run again`)
 }
 
 func TestJobsAreWatchedCancelledAndSuspended(t *testing.T) {

@@ -149,7 +149,7 @@ func retryJob(ctx context.Context, flow *client.Flow, id, note string) (retried,
 		} else if fullIDOfTask.MatchString(job.ID) && job.Batch != "" {
 			how = "from an SDK, with this id and the option replace"
 		}
-		return retried{}, fmt.Errorf("job %q has finished (%s), and its payload is gone; submit it again %s", job.ID, jobjson.Word(job.State), how)
+		return retried{}, fmt.Errorf("job %q has finished (%s), and its payload is gone; only if it must run again, submit it %s", job.ID, jobjson.Word(job.State), how)
 	case jobtext.WaitsForBatch(job):
 		return retried{job.ID, actionReleased}, flow.RunNow(ctx, job.ID, note)
 	case job.Phase == "running":
