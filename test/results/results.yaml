@@ -427,15 +427,15 @@ restart: |
   `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit e43fde5b, on two cores of an Intel Xeon.
 sdk: |
   `make bench-sdk ARGS='--only python celery python-processes celery-prefork typescript bullmq celery-workpulling celery-redis celery-rabbitmq --rounds 5 --jobs 5000 --broker-jobs 1000 --singles 100'`
-  at commit 47684740, on two cores of an AMD EPYC, with Celery 5.6, a RabbitMQ 4.2 quorum queue, BullMQ 6.9 and Redis 8.8.
+  at commit d492c02d, on two cores of an AMD EPYC, with Celery 5.6, a RabbitMQ 4.2 quorum queue, Node.js 26, BullMQ 6.9 and Redis 8.8.
 
   | Setup | Workpulling | Alternative | Ratio of the rates | Ratio of the times |
   |---|---|---|---|---|
-  | Python SDK, eight threads | 7,200 jobs/s, 1.2 ms | Celery on RabbitMQ: 1,100 jobs/s, 2.0 ms | **6.6** (6.4 to 8.1) | 0.63 (0.44 to 0.74) |
-  | Python SDK, eight processes | 7,000 jobs/s, 1.4 ms | Celery on RabbitMQ: 1,000 jobs/s, 2.1 ms | **6.4** (5.7 to 7.8) | 0.68 (0.47 to 0.71) |
-  | TypeScript SDK, 100 jobs at once | 14,000 jobs/s, 1.5 ms | BullMQ: 7,400 jobs/s, 1.5 ms | **2.3** (1.2 to 2.4) | 1.00 (0.83 to 1.55) |
-  | A Celery app with eight processes and its results in Redis | 580 jobs/s, 1.5 ms | On RabbitMQ: 530 jobs/s, 1.4 ms | **0.92** (0.81 to 1.12) | 1.12 (0.88 to 1.21) |
-  | The same app | The same | On Redis: 750 jobs/s, 1.0 ms | **0.77** (0.58 to 0.90) | 1.45 (1.29 to 1.89) |
+  | Python SDK, eight threads | 5,100 jobs/s, 1.7 ms | Celery on RabbitMQ: 730 jobs/s, 2.1 ms | **7.0** (6.5 to 7.9) | 0.78 (0.76 to 0.97) |
+  | Python SDK, eight processes | 3,700 jobs/s, 1.6 ms | Celery on RabbitMQ: 670 jobs/s, 2.3 ms | **5.8** (5.4 to 6.0) | 0.69 (0.63 to 0.76) |
+  | TypeScript SDK, 100 jobs at once | 6,800 jobs/s, 1.4 ms | BullMQ: 5,900 jobs/s, 1.6 ms | **1.2** (1.1 to 1.8) | 1.06 (0.85 to 1.17) |
+  | A Celery app with eight processes and its results in Redis | 430 jobs/s, 1.9 ms | On RabbitMQ: 470 jobs/s, 1.6 ms | **0.92** (0.71 to 1.07) | 1.14 (1.07 to 1.29) |
+  | The same app | The same | On Redis: 570 jobs/s, 1.2 ms | **0.74** (0.71 to 0.82) | 1.60 (1.20 to 1.78) |
 sdk-fan-out: |
   `make bench-sdk ARGS='--only python-fan-out celery-chord --rounds 2 --singles 10 --celery-pool prefork'` at commit b96e0b59, on two cores of an AMD EPYC.
 
@@ -452,13 +452,13 @@ sdk-processes: |
   Its rate is 3.1 (2.9 to 3.3) times Celery's, and 3.7 (3.3 to 3.9) times with `preload=True`. A single job takes 1.07 and 0.93 of Celery's time:
   `make bench-sdk ARGS='--only python-processes python-preload celery-prefork --python-concurrency 4 --imports fastapi --rounds 3 --jobs 5000 --singles 100'` at commit 75823a7f, on two cores of an AMD EPYC, with Python 3.11.
 sdk-submit: |
-  `python3 sdk/bench/submit.py sdk/python/src` at commit 21086759, on two cores of an AMD EPYC.
+  `python3 sdk/bench/submit.py sdk/python/src` at commit d492c02d, on two cores of an AMD EPYC.
 
   | Call | The client's CPU time | Until the job is stored |
   |---|---|---|
-  | `submit()` | 0.11 ms | 0.44 ms |
-  | `submit(timeout=10)` | 0.12 ms | 0.50 ms |
-  | `await submit()` | 0.14 ms | 0.46 ms |
+  | `submit()` | 0.24 ms | 0.54 ms |
+  | `submit(timeout=10)` | 0.24 ms | 0.56 ms |
+  | `await submit()` | 0.32 ms | 0.63 ms |
 seeds: |
   `make sweep SEEDS=20000` at commit 3b3025152a2d, 2 cores, load average 2.88.
 
