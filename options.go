@@ -57,7 +57,8 @@ type ProducerOptions struct {
 	BacklogBytes int64
 	// MaxPayloadBytes refuses larger payloads (1 MiB; at most 16 MiB).
 	MaxPayloadBytes int
-	// DeduplicationWindow is how long the ID of a settled job is remembered at least (10 min). With Memory each takes its own length
+	// DeduplicationWindow is how long the ID of a settled job is remembered at least (10 min, or as long as Results keeps
+	// results). With Memory each takes its own length
 	// and about 70 bytes of it: a flow of 10,000 jobs a second with IDs of 32 bytes holds some 600 MB by default.
 	DeduplicationWindow time.Duration
 	// MaxAttempts is how many attempts a job has before it is a dead letter (20; below zero without end).
@@ -142,8 +143,8 @@ type HistoryOptions struct {
 type ResultOptions struct {
 	// Retention is how long a result is kept. It must be set to keep any.
 	Retention time.Duration
-	// MaxBytes bounds all results together (128 MiB), each with 512 bytes of overhead. The oldest
-	// are removed first.
+	// MaxBytes bounds all results together (128 MiB), each with 512 bytes of overhead. Without a
+	// DeduplicationWindow, the logs and inputs of successes count too. The oldest are removed first.
 	MaxBytes int64
 	// MaxResultBytes bounds one result (1 MiB; at most 8 MiB).
 	MaxResultBytes int
@@ -153,8 +154,11 @@ func (o ResultOptions) bounds() queue.ResultBounds {
 	if o.Retention <= 0 {
 		return queue.ResultBounds{}
 	}
-	return queue.ResultBounds{MaxAge: o.Retention, MaxBytes: cmp.Or(o.MaxBytes, settings.DefaultTotalResultBytes)}
+	return queue.ResultBounds{MaxAge: o.Retention, MaxBytes: cmp.Or(o.MaxBytes, defaultResultsBytes)}
 }
+
+// defaultResultsBytes is below the default of a flow in a cluster, because the program's own heap may hold the results.
+const defaultResultsBytes = 128 << 20
 
 // The state machines add and multiply durations and counts. Larger options are cut to these values,
 // which no flow reaches, so that they do not overflow.
@@ -198,7 +202,10 @@ func (o ProducerOptions) config() delivery.ControllerConfig {
 	config.StartsPerSecond = o.Limits.StartsPerSecond
 	config.MaxResultBytes = settings.ResultLimit(int64(o.Results.MaxResultBytes), o.Results.bounds())
 	config.History = history.Settings(o.History)
-	config.DeduplicationWindow = o.DeduplicationWindow
+	config.DeduplicationWindow = settings.PositiveOr(o.DeduplicationWindow, settings.DefaultDeduplicationWindow)
+	if o.DeduplicationWindow <= 0 {
+		config.ExtendedWindow = o.Results.bounds()
+	}
 	config.BackoffMax = durationOr(o.BackoffMax, config.BackoffMax)
 	config.BackoffInitial = durationOr(o.BackoffInitial, min(config.BackoffInitial, config.BackoffMax))
 	config.Heartbeat, config.Deadline = o.liveness(config.Heartbeat, config.Deadline)

@@ -52,7 +52,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	p := &Producer{life: &lifecycle{startWait: options.CreditWait}, options: options, failed: make(chan delivery.Failed, 1)}
 	ctx, cancel := context.WithTimeout(context.Background(), options.OpenTimeout)
 	defer cancel()
-	opened, err := options.Queue(ctx, options.Flow, options.DeduplicationWindow)
+	opened, err := options.Queue(ctx, options.Flow, config.DeduplicationWindow)
 	if err != nil {
 		return nil, fmt.Errorf("opening the queue of flow %q: %w", options.Flow, err)
 	}
@@ -96,7 +96,6 @@ func (o *ProducerOptions) setDefaults() {
 	o.OpenTimeout = settings.PositiveOr(o.OpenTimeout, 30*time.Second)
 	o.MaxPending = settings.PositiveOr(o.MaxPending, endpoint.DefaultCredits)
 	o.CreditWait = durationOr(o.CreditWait, 5*time.Second)
-	o.DeduplicationWindow = settings.PositiveOr(o.DeduplicationWindow, settings.DefaultDeduplicationWindow)
 	if o.Logger.GetSink() == nil {
 		o.Logger = logr.Discard()
 	}

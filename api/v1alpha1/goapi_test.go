@@ -38,7 +38,6 @@ func TestCRDDefaultsMatchGo(t *testing.T) {
 	flowDefaults := map[string]any{
 		"backlog.maxBytes":                       producer.BacklogBytes,
 		"backlog.maxJobs":                        producer.BacklogJobs,
-		"deduplicationWindowSeconds":             settings.DefaultDeduplicationWindow.Seconds(),
 		"dispatch":                               producer.Dispatch,
 		"liveness.deadlineSeconds":               producer.Deadline.Seconds(),
 		"liveness.heartbeatSeconds":              producer.Heartbeat.Seconds(),
@@ -69,10 +68,7 @@ func TestCRDDefaultsMatchGo(t *testing.T) {
 		// An absent section takes the section's marker, and an empty one those of its fields.
 		{flow, "", flowDefaults},
 		{flow, "backlog: {}, liveness: {}, payload: {}, redelivery: {backoff: {}}", flowDefaults},
-		{flow, "results: {}, queue: {local: {}}", map[string]any{
-			"results.maxBytes": settings.DefaultTotalResultBytes,
-			"queue.local.size": v1alpha1.DefaultVolumeSize,
-		}},
+		{flow, "queue: {local: {}}", map[string]any{"queue.local.size": v1alpha1.DefaultVolumeSize}},
 		{flow, "queue: {type: PostgreSQL, postgreSQL: {connectionSecretRef: {name: db}, caSecretRef: {name: ca}}}", map[string]any{
 			"queue.postgreSQL.connectionSecretRef.key": settings.DefaultConnectionKey,
 			"queue.postgreSQL.caSecretRef.key":         settings.DefaultCAKey,

@@ -122,7 +122,7 @@ type HistorySpec struct {
 
 // ResultsSpec bounds the results that a flow keeps.
 //
-// +kubebuilder:validation:XValidation:rule="!has(self.maxResultBytes) || self.maxResultBytes + 512 <= self.maxBytes",message="maxBytes must be at least maxResultBytes plus 512, or the largest result could not be kept"
+// +kubebuilder:validation:XValidation:rule="!has(self.maxResultBytes) || !has(self.maxBytes) || self.maxResultBytes + 512 <= self.maxBytes",message="maxBytes must be at least maxResultBytes plus 512, or the largest result could not be kept"
 type ResultsSpec struct {
 	// retentionSeconds is how long a result is kept. Defaults to 86400 (one day).
 	//
@@ -133,11 +133,11 @@ type ResultsSpec struct {
 	RetentionSeconds int32 `json:"retentionSeconds,omitempty"`
 
 	// maxBytes limits the total size of all results. Each counts its size plus 512 bytes.
-	// Above the limit, the oldest are removed early. Results are stored in the queue, so
-	// allow for them in its volume or memory. Defaults to 134217728 (128 MiB).
+	// Without deduplicationWindowSeconds, the logs and inputs of successes count too. Above
+	// the limit, the oldest are removed early. Absent means a tenth of a Local queue's
+	// volume, and otherwise 1 GiB.
 	//
 	// +optional
-	// +kubebuilder:default=134217728
 	// +kubebuilder:validation:Minimum=1024
 	// +kubebuilder:validation:Maximum=17592186044416
 	MaxBytes int64 `json:"maxBytes,omitempty"`

@@ -106,10 +106,10 @@ type WorkPullingFlowSpec struct {
 	Payload PayloadSpec `json:"payload,omitzero"`
 
 	// deduplicationWindowSeconds is how long a finished job's id is remembered. A job that
-	// is submitted again within this time does not run again. Defaults to 600.
+	// is submitted again within this time does not run again. Absent means for as long as
+	// results are kept, and at least 600.
 	//
 	// +optional
-	// +kubebuilder:default=600
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=604800
 	DeduplicationWindowSeconds int32 `json:"deduplicationWindowSeconds,omitempty"`
@@ -147,9 +147,8 @@ type WorkPullingFlowSpec struct {
 	// +optional
 	Results *ResultsSpec `json:"results,omitempty"`
 
-	// history keeps the logs and inputs of jobs until deduplicationWindowSeconds after
-	// their end. Reading them needs the verb read-payload. A change takes effect without
-	// a restart.
+	// history keeps the logs and inputs of jobs for as long as their ids are remembered.
+	// Reading them needs the verb read-payload. A change takes effect without a restart.
 	//
 	// +optional
 	History HistorySpec `json:"history,omitzero"`

@@ -21,8 +21,12 @@ type leveledField struct {
 }
 
 // leveledFields has a row for each field that a supported release ignores, if that could lose a job or
-// give a wrong result. Release 0.7 knows every field.
-var leveledFields []leveledField
+// give a wrong result.
+var leveledFields = []leveledField{
+	{name: "the default of spec.deduplicationWindowSeconds, and so forgets ids before their results", level: 1, used: func(o *observation) bool {
+		return o.flow.Spec.Results != nil && o.flow.Spec.DeduplicationWindowSeconds == 0
+	}},
+}
 
 // featureConditions returns the conditions that the spec calls for, and the types of the others.
 func (o *observation) featureConditions() (present []conditions.Condition, absent []string) {

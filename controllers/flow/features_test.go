@@ -22,6 +22,17 @@ func withFeatures() *observation {
 	return o
 }
 
+func TestAProducerOf07IsReportedIfIDsShouldStayWithResults(t *testing.T) {
+	for window, want := range map[int32]string{0: v1alpha1.ReasonProducerOutdated, 600: v1alpha1.ReasonFeaturesSupported} {
+		o := withFeatures()
+		o.flow.Spec.DeduplicationWindowSeconds = window
+		o.stats.Stats.Level, o.stats.Stats.Jobs.Waits = 0, []int64{0}
+		if got := o.featuresSupported(); got.Reason != want {
+			t.Errorf("with the window %d, the condition is %+v, want %s", window, got, want)
+		}
+	}
+}
+
 func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 	table := leveledFields
 	leveledFields = []leveledField{

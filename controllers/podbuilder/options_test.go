@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/yaml"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -218,6 +219,33 @@ func TestRetriesExpireUnlessTheFlowSaysRetry(t *testing.T) {
 		flow.Spec.Redelivery.AfterExpiry = policy
 		if got := ProducerDocument(flow, runtimeconfig.IntakeOpen).ExpireRetries; got != want {
 			t.Errorf("with afterExpiry %q, expireRetries is %v", policy, got)
+		}
+	}
+}
+
+// A producer of 0.7 reads 0 as zero, so the document always has a window and a bound.
+func TestTheDefaultsOfRetention(t *testing.T) {
+	type retention struct {
+		Window, MaxBytes int64
+		IDsFollowResults bool
+	}
+	for spec, want := range map[string]retention{
+		`{}`:                                             {Window: 600},
+		`{deduplicationWindowSeconds: 5}`:                {Window: 5},
+		`{results: {}}`:                                  {600, 1 << 30, true},
+		`{results: {maxBytes: 4096}}`:                    {600, 4096, true},
+		`{results: {}, queue: {type: Memory}}`:           {600, 1 << 30, true},
+		`{results: {}, queue: {local: {size: 50G}}}`:     {600, 5e9, true},
+		`{results: {}, deduplicationWindowSeconds: 600}`: {600, 1 << 30, false},
+		`{results: {maxResultBytes: 8388608}, queue: {local: {size: 64Mi}}}`: {600, 8388608 + 512, true},
+	} {
+		flow := makeFlow()
+		if err := yaml.Unmarshal([]byte(spec), &flow.Spec); err != nil {
+			t.Fatal(err)
+		}
+		doc := ProducerDocument(flow, runtimeconfig.IntakeOpen)
+		if diff := cmp.Diff(want, retention{doc.DeduplicationSec, doc.ResultsMaxBytes, doc.IDsFollowResults}); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", spec, diff)
 		}
 	}
 }

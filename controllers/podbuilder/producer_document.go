@@ -1,6 +1,7 @@
 package podbuilder
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,8 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/settings"
 )
 
 // ProducerDocument is what the producer of flow reads, and re-reads, but for what the operator adds: its own address and the failure that
@@ -29,7 +32,7 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		RetryIntervalMS:     int64(spec.Producer.RetryIntervalMilliseconds),
 		StreamTimeoutSec:    int64(spec.Producer.StreamTimeoutSeconds),
 		PayloadMaxBytes:     spec.Payload.MaxBytes,
-		DeduplicationSec:    int64(spec.DeduplicationWindowSeconds),
+		DeduplicationSec:    cmp.Or(int64(spec.DeduplicationWindowSeconds), int64(settings.DefaultDeduplicationWindow.Seconds())),
 		BackoffInitialMS:    int64(spec.Redelivery.Backoff.InitialMilliseconds), BackoffMaxMS: int64(spec.Redelivery.Backoff.MaxMilliseconds),
 		HeartbeatSec: int64(spec.Liveness.HeartbeatSeconds), DeadlineSec: int64(spec.Liveness.DeadlineSeconds),
 		Dispatch:               string(spec.Dispatch),
@@ -47,7 +50,9 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	}
 	if results := spec.Results; results != nil {
 		doc.ResultRetentionSec = int64(results.RetentionSeconds)
-		doc.ResultsMaxBytes, doc.MaxResultBytes = results.MaxBytes, results.MaxResultBytes
+		doc.ResultsMaxBytes = cmp.Or(results.MaxBytes, defaultResultsBytes(spec))
+		doc.MaxResultBytes = results.MaxResultBytes
+		doc.IDsFollowResults = spec.DeduplicationWindowSeconds == 0
 	}
 	doc.KeepLogs = spec.History.Logs == v1alpha1.SwitchEnabled
 	doc.KeepInputs = spec.History.Inputs == v1alpha1.SwitchEnabled
@@ -60,6 +65,16 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		}
 	}
 	return doc
+}
+
+// defaultResultsBytes is what an absent spec.results.maxBytes means. A finished job takes about twice
+// the disk that it counts, so a tenth of a volume leaves most of it to the backlog.
+func defaultResultsBytes(spec *v1alpha1.WorkPullingFlowSpec) int64 {
+	if spec.Queue.Type != v1alpha1.QueueLocal {
+		return 1 << 30
+	}
+	volume := spec.Queue.VolumeSize()
+	return max(volume.Value()/10, spec.Results.MaxResultBytes+queue.ResultOverhead)
 }
 
 // deliverySettings returns the settings that the producer passes to its delivery core unchanged.

@@ -9,7 +9,6 @@ spec:
     maxAttempts: 5 # few, because a batch ends only when its bad requests have used them
   results:
     retentionSeconds: 259200
-    maxBytes: 536870912
 ---
 apiVersion: workpulling.dev/v1alpha1
 kind: WorkerPool

@@ -10,7 +10,6 @@ spec:
     maxAttempts: 5 # few, because a batch ends only when its bad requests have used them
   results:
     retentionSeconds: 259200
-    maxBytes: 536870912 # 50,000 answers of 10 kB
 ---
 apiVersion: workpulling.dev/v1alpha1
 kind: WorkerPool

@@ -81,6 +81,8 @@ type Producer struct {
 	ResultRetentionSec int64 `json:"resultRetentionSeconds,omitempty"`
 	ResultsMaxBytes    int64 `json:"resultsMaxBytes,omitempty"`
 	MaxResultBytes     int64 `json:"maxResultBytes,omitempty"`
+	// IDsFollowResults keeps a finished job beyond DeduplicationSec, for as long as its result.
+	IDsFollowResults bool `json:"idsFollowResults,omitempty"`
 	// KeepLogs and KeepInputs are spec.history.
 	KeepLogs   bool `json:"keepLogs,omitempty"`
 	KeepInputs bool `json:"keepInputs,omitempty"`

@@ -214,6 +214,6 @@ func (t *Tracker) Now() time.Time { return t.options.Clock.Now() }
 // Resumable reports whether a batch is unfinished and in use, so that a submission of its rows
 // continues it, and is not its next run.
 func (t *Tracker) Resumable(b *Batch) bool {
-	recent := t.options.Clock.Since(b.UpdatedAt) < time.Duration(t.window.Load())
+	recent := t.options.Clock.Since(b.UpdatedAt) < t.options.Window()
 	return b.State() != StateComplete && (b.Counts.Stored > 0 || recent)
 }

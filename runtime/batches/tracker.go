@@ -25,6 +25,8 @@ type Options struct {
 	OnCallbacks func()
 	// RunNow ends the delay of a job.
 	RunNow func(ctx context.Context, ref queue.JobRef, audit string) error
+	// Window returns how long the queue remembers a finished job now.
+	Window func() time.Duration
 	// SweepEvery is how often old batches are removed.
 	SweepEvery time.Duration
 	Clock      clock.Clock
@@ -48,7 +50,6 @@ var (
 type Tracker struct {
 	options   Options
 	callbacks atomic.Bool
-	window    atomic.Int64 // the queue's deduplication window
 	// watched is the highest sequence of a member. Later jobs cost the tracker nothing.
 	watched atomic.Int64
 	// watchedEpoch is the load since which watched covers all stored batches.
@@ -109,9 +110,6 @@ func New(options Options) *Tracker {
 
 // SetCallbacks says whether a batch that completes adds a callback.
 func (t *Tracker) SetCallbacks(enabled bool) { t.callbacks.Store(enabled) }
-
-// SetDeduplicationWindow tells the tracker how long the queue remembers a finished job.
-func (t *Tracker) SetDeduplicationWindow(window time.Duration) { t.window.Store(int64(window)) }
 
 // Run works until ctx ends. It must outlast the submissions and the writes of the producer.
 func (t *Tracker) Run(ctx context.Context) {

@@ -88,10 +88,10 @@ func (f *flow) start() {
 	tracker := New(Options{
 		Queue: store.From(f.q), Epoch: func() queue.Epoch { return epoch }, OnCallbacks: func() {}, RunNow: f.runNow,
 		Storing:    func(context.Context, []string) (bool, error) { return f.storing.Load(), nil },
+		Window:     func() time.Duration { return window },
 		SweepEvery: sweepEvery, Clock: clock.RealClock{}, Log: logr.Discard(),
 	})
 	tracker.SetCallbacks(true)
-	tracker.SetDeduplicationWindow(window)
 	tracker.CheckAll()
 	ctx, cancel := context.WithCancel(f.t.Context())
 	f.Tracker, f.epoch, f.stop = tracker, epoch, func() {

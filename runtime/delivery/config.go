@@ -7,6 +7,7 @@ import (
 	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/settings"
 )
 
@@ -52,6 +53,8 @@ type ControllerConfig struct {
 	History history.Settings
 	// DeduplicationWindow is that of the queue, and so how long History takes room there (10 min).
 	DeduplicationWindow time.Duration
+	// ExtendedWindow has the bounds of the results if ids and History stay with them, beyond DeduplicationWindow.
+	ExtendedWindow queue.ResultBounds
 	// Callbacks stores a queue.Callback with each outcome (off).
 	Callbacks bool
 	// LastSlotAfter lets a job whose abandoned try still runs take the last slot of an idle flow, once

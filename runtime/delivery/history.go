@@ -54,14 +54,13 @@ func (e *env) historySettings() history.Settings {
 // withHistory adds a settlement's log and input to the output that is stored with its attempt.
 func (s *settler) withHistory(now Now, j *job, answer protocol.Output, m *protocol.Settlement) protocol.Output {
 	wanted := s.cfg.History
-	budget := &s.successAllowance
+	budget, rate := &s.successAllowance, s.successRate()
 	if m.Outcome != protocol.Confirmed {
 		wanted.Inputs = false
-		budget = &s.failureAllowance
+		budget, rate = &s.failureAllowance, s.failureRate()
 	}
 	parts := wanted.Select(m.History)
-	window := settings.PositiveOr(s.cfg.DeduplicationWindow, settings.DefaultDeduplicationWindow)
-	limit := float64(allowanceBytes)
+	limit := rate.bytes
 	if !j.onFirstTry(m) && !s.endsJob(j, m) {
 		limit /= 2 // so that the retries of one task leave room for the failures of others
 	}
@@ -69,7 +68,7 @@ func (s *settler) withHistory(now Now, j *job, answer protocol.Output, m *protoc
 	case parts.Bytes() == 0: // nothing to keep, so nothing to charge
 	case !s.writes.hasRoomForLog():
 		s.dropHistory(now, &parts, history.NoMemory)
-	case !budget.take(now, window, parts.Bytes(), limit):
+	case !budget.take(now, rate, parts.Bytes(), limit):
 		s.dropHistory(now, &parts, history.OverAllowance)
 	}
 	return protocol.Output(history.Pack(history.Output(answer), parts))
@@ -102,8 +101,26 @@ func (s *settler) dropHistory(now Now, parts *history.Parts, cause history.Loss)
 	s.reportLossUntil = now + reportLossFor
 }
 
-// allowanceBytes is the size of an allowance, and what it regains in one deduplication window.
+// allowanceBytes is the least size of an allowance.
 const allowanceBytes = 256 << 20
+
+// allowanceRate is the size of an allowance, and the time in which it regains that much.
+type allowanceRate struct {
+	bytes  float64
+	window time.Duration
+}
+
+// successRate bounds only the deduplication window, because the oldest successes make room after it.
+// A window can take twice the allowance: what was left of it, and what it regains.
+func (e *env) successRate() allowanceRate {
+	window := settings.PositiveOr(e.cfg.DeduplicationWindow, settings.DefaultDeduplicationWindow)
+	return allowanceRate{bytes: float64(max(allowanceBytes, e.cfg.ExtendedWindow.MaxBytes/2)), window: window}
+}
+
+// failureRate bounds the longest time that logs may stay, because nothing removes those of unfinished jobs.
+func (e *env) failureRate() allowanceRate {
+	return allowanceRate{bytes: allowanceBytes, window: max(e.successRate().window, e.cfg.ExtendedWindow.MaxAge)}
+}
 
 // allowance is a token bucket for logs and inputs, because a queue on disk has no bound for them.
 type allowance struct {
@@ -112,8 +129,8 @@ type allowance struct {
 }
 
 // take may exceed the limit once, so that short logs cannot crowd out long ones.
-func (a *allowance) take(now Now, window time.Duration, bytes int, limit float64) bool {
-	a.used = max(0, a.used-allowanceBytes*float64(now-a.at)/float64(window))
+func (a *allowance) take(now Now, rate allowanceRate, bytes int, limit float64) bool {
+	a.used = max(0, a.used-rate.bytes*float64(now-a.at)/float64(rate.window))
 	a.at = now
 	if a.used >= limit {
 		return false

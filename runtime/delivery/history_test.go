@@ -7,6 +7,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 func TestHistoryBoundsCostOnlyTheLog(t *testing.T) {
@@ -125,4 +126,28 @@ func TestAnAttemptWithoutALogIsNoLoss(t *testing.T) {
 	tw.finish("j", protocol.Confirmed)
 	w.advance(time.Second)
 	w.equal("the reported loss", w.ctl.Stats().HistoryLoss, history.Loss(0))
+}
+
+func TestAnExtendedWindowLimitsOnlyFailuresForAllOfItsTime(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) {
+		c.History.Logs = true
+		c.ExtendedWindow = queue.ResultBounds{MaxAge: day, MaxBytes: 4 * allowanceBytes}
+	})
+	p, tw := w.producer(10), w.worker("a", nil)
+	loss := func(id string, outcome protocol.Outcome) history.Loss {
+		p.submit(newJob(id))
+		w.advance(100 * time.Millisecond)
+		_, _ = tw.running[id].Log.Write([]byte("line"))
+		tw.finish(id, outcome)
+		w.advance(10 * time.Millisecond)
+		job, _, _ := w.queue.Inspect(t.Context(), id)
+		_, parts := history.Split(history.Output(job.History[0].Output))
+		return parts.Log.Loss
+	}
+	w.ctl.settler.successAllowance = allowance{used: 2.2 * allowanceBytes, at: w.now}
+	w.ctl.settler.failureAllowance = allowance{used: 1.1 * allowanceBytes, at: w.now}
+	w.equal("a success beyond half of the bound", loss("a", protocol.Confirmed), history.OverAllowance)
+	w.advance(time.Minute)
+	w.equal("a success a minute later", loss("b", protocol.Confirmed), history.Loss(0))
+	w.equal("a failure a minute later", loss("c", protocol.Rejected), history.OverAllowance)
 }

@@ -20,11 +20,16 @@ type compactor struct {
 // run removes expired tombstones until ctx ends.
 func (c *compactor) run(ctx context.Context) {
 	wait := c.interval
+	var window time.Duration // the queue keeps its own until the configuration has one
 	for sleep(ctx, c.clock, wait) {
 		wait = c.interval
 		epoch := c.queue.currentEpoch()
 		if epoch == 0 || c.queue.batches.Checking() {
 			continue
+		}
+		if current := c.queue.window.current(); current != window {
+			window = current
+			c.queue.SetDeduplicationWindow(window)
 		}
 		began := c.clock.Now()
 		removed, err := c.queue.Compact(ctx, epoch, compactLimit)

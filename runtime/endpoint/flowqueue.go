@@ -19,6 +19,7 @@ type flowQueue struct {
 	omittedResults atomic.Uint64 // results that the queue had no room for
 	batches        *batches.Tracker
 	tasks          *taskRecorder
+	window         *windowKeeper
 	occurrences    occurrenceSet
 }
 
@@ -67,6 +68,9 @@ func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch que
 		result, err = q.Apply(ctx, epoch, batch)
 		return err
 	})
+	if err == nil {
+		q.window.add(&batch)
+	}
 	q.batches.Applied(&batch, err)
 	q.omittedResults.Add(uint64(result.OmittedResults))
 	return result, err

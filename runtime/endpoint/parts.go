@@ -39,9 +39,11 @@ const sweepRounds = 6
 func (p *Producer) buildParts() {
 	o, state := &p.options, &p.controllerState
 	m := maintenance{queue: p.queue, clock: o.Clock, log: o.Log, interval: o.CompactEvery}
+	p.queue.window = &windowKeeper{maintenance: m}
+	p.queue.window.configure(o.Config)
 	p.queue.batches = batches.New(batches.Options{
 		Queue: p.queue, Epoch: p.queue.currentEpoch, Storing: p.storing, OnCallbacks: p.wakeCallbacks, RunNow: p.RunNow,
-		SweepEvery: sweepRounds * o.CompactEvery, Clock: o.Clock, Log: o.Log,
+		Window: p.queue.window.current, SweepEvery: sweepRounds * o.CompactEvery, Clock: o.Clock, Log: o.Log,
 	})
 	p.queue.tasks = newTaskRecorder(m)
 	p.queue.tasks.configure(o.Config)

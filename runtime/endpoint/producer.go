@@ -257,6 +257,7 @@ func (p *Producer) Reconfigure(config delivery.ControllerConfig) {
 		p.config = config
 		p.history.Store(&config.History)
 		p.queue.tasks.configure(config)
+		p.queue.window.configure(config)
 		p.step(delivery.Reconfigure{Config: config})
 	})
 }

@@ -166,6 +166,11 @@ func (k *resultKeeper) run(ctx context.Context) {
 		case <-k.trim:
 		}
 		err := k.queue.require("results")
+		if err == nil {
+			if err := k.queue.window.maintain(ctx); err != nil {
+				k.log.V(1).Info("reading or storing the size of the finished jobs failed", "cause", err.Error())
+			}
+		}
 		for removed := compactLimit; err == nil && removed == compactLimit; {
 			if removed, err = k.trimOnce(ctx); err != nil {
 				k.log.V(1).Info("trimming the results failed", "cause", err.Error())
@@ -185,21 +190,29 @@ func (k *resultKeeper) trimOnce(ctx context.Context) (int, error) {
 	k.mu.Lock()
 	bounds, added := k.bounds, k.added
 	k.mu.Unlock()
-	bounds.MaxAge = k.keptAge(ctx, bounds.MaxAge)
+	epoch, needed := k.queue.currentEpoch(), k.neededAge(ctx, bounds.MaxAge)
 	// The expired results go first, so that whatever else has to go is an eviction.
-	epoch, byAge := k.queue.currentEpoch(), queue.ResultBounds{MaxAge: bounds.MaxAge, MaxBytes: math.MaxInt64}
+	byAge := queue.ResultBounds{MaxAge: max(bounds.MaxAge, needed), MaxBytes: math.MaxInt64}
 	expired, totals, err := k.queue.TrimResults(ctx, epoch, byAge, compactLimit)
+	// Logs and inputs take the room of other results, but never of those that a final step needs.
+	byRoom := queue.ResultBounds{MaxAge: max(k.queue.window.resultAge(bounds.MaxAge), needed), MaxBytes: bounds.MaxBytes}
+	tooLarge := totals.Bytes > bounds.MaxBytes
+	lacksRoom := tooLarge || byRoom.MaxAge < byAge.MaxAge
 	evicted := 0
-	if err == nil && expired < compactLimit && totals.Bytes > bounds.MaxBytes {
-		evicted, totals, err = k.queue.TrimResults(ctx, epoch, bounds, compactLimit-expired)
+	if err == nil && expired < compactLimit && lacksRoom {
+		evicted, totals, err = k.queue.TrimResults(ctx, epoch, byRoom, compactLimit-expired)
 	}
 	if err != nil {
 		return 0, err
 	}
 	if evicted > 0 {
 		k.evictedTotal.Add(uint64(evicted))
+		evictedTo := cmp.Or(totals.TrimmedTo, k.clock.Now())
+		if tooLarge {
+			k.queue.window.evict(evictedTo)
+		}
 		// A failure must not stop the trimming of a full queue.
-		if err := k.queue.tasks.summaries.RecordEviction(ctx, epoch, cmp.Or(totals.TrimmedTo, k.clock.Now())); err != nil {
+		if err := k.queue.tasks.summaries.RecordEviction(ctx, epoch, evictedTo); err != nil {
 			k.log.V(1).Info("recording an eviction of results failed", "cause", err.Error())
 		}
 	}
@@ -214,19 +227,19 @@ func (k *resultKeeper) trimOnce(ctx context.Context) (int, error) {
 	return expired + evicted, nil
 }
 
-// keptAge extends the retention back to the oldest result that a final step may need. A queue trims
+// neededAge returns the age of the oldest result that a final step may need. A queue trims
 // the oldest results first, so all later ones stay too.
-func (k *resultKeeper) keptAge(ctx context.Context, retention time.Duration) time.Duration {
+func (k *resultKeeper) neededAge(ctx context.Context, retention time.Duration) time.Duration {
 	const unlimited = 100 * 365 * 24 * time.Hour
 	if retention <= 0 {
-		return retention
+		return 0
 	}
 	needed, err := k.queue.batches.NeededAge(ctx)
 	if err != nil { // MaxBytes still applies
 		k.log.V(1).Info("finding the results that final steps need failed", "cause", err.Error())
 		return unlimited
 	}
-	return max(retention, needed)
+	return needed
 }
 
 // evictedSince reports whether a job has lost its result that ended at that time or later, and within the retention.

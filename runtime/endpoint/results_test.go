@@ -54,6 +54,7 @@ func TestEvictionsAreReportedForAWhile(t *testing.T) {
 			clock := clocktesting.NewFakeClock(time.Now())
 			k := resultKeeper{queue: &flowQueue{Adapter: store.From(q)}, clock: clock, bounds: c.bounds}
 			k.queue.tasks = newTaskRecorder(k.maintenance)
+			k.queue.window = &windowKeeper{maintenance: k.maintenance}
 			k.queue.epoch.Store(uint64(epoch))
 			k.queue.batches = batches.New(batches.Options{Queue: k.queue, Epoch: k.queue.currentEpoch, SweepEvery: day, Clock: clock})
 			go k.queue.batches.Run(t.Context())

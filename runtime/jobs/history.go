@@ -53,7 +53,7 @@ func (s Service) keptInput(ctx context.Context, job Record) (protocol.Job, error
 	case !s.Producer.History().Inputs:
 		text += "; to keep small inputs, set spec.history.inputs to Enabled"
 	case job.forgotten:
-		text = "the job has finished, and its input has expired; to keep inputs longer, raise spec.deduplicationWindowSeconds"
+		text = "the job has finished, and its input has expired; to keep inputs as long as results, remove spec.deduplicationWindowSeconds"
 	default:
 		text = "the job has finished, and its input was erased, or was not kept: spec.history.inputs was off at the time, or the queue had no room"
 	}

@@ -14,7 +14,6 @@ import (
 const (
 	DefaultPayloadBytes        = 1 << 20
 	DefaultResultBytes         = 1 << 20
-	DefaultTotalResultBytes    = 128 << 20
 	DefaultDeduplicationWindow = 10 * time.Minute
 	DefaultOperationTimeout    = 10 * time.Second
 	// DefaultConnectionKey is the key of the Secret that holds a PostgreSQL connection string.

@@ -380,7 +380,6 @@ func (s *sidecar) apply(next config.Document[runtimeconfig.Producer]) {
 	if was := s.document.Load().Value.QueueType; was != next.Value.QueueType {
 		s.Log.Info("The type of the queue changes with the next start of this pod only", "running", was, "configured", next.Value.QueueType)
 	}
-	s.queue.SetDeduplicationWindow(deduplication(next.Value))
 	s.queue.guard.Configure(next.Value.RecoverNonce, next.Value.Position)
 	former := s.wanted.Swap(&next)
 	if former.Value.RecoverNonce != next.Value.RecoverNonce {

@@ -109,7 +109,6 @@ func (s *sidecar) configure(p *endpoint.Producer) {
 	p.SetOperationTimeout(seconds(document.OperationTimeoutSec))
 	p.SetResultBounds(resultBounds(document))
 	p.Batches().SetCallbacks(document.BatchCallbacks)
-	p.Batches().SetDeduplicationWindow(deduplication(document))
 	s.member.sender.Load().SetReceiver(receiverOf(document))
 	p.Reconfigure(s.memory.controllerConfig(document))
 	p.SetIntake(intakeOf(document))

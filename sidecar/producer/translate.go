@@ -36,6 +36,7 @@ func controllerConfig(document runtimeconfig.Producer) delivery.ControllerConfig
 		MaxResultBytes:      maxResult(document),
 		History:             history.Settings{Logs: document.KeepLogs, Inputs: document.KeepInputs},
 		DeduplicationWindow: deduplication(document),
+		ExtendedWindow:      extendedWindow(document),
 		Callbacks:           document.CallbackURL != "" && !document.NoJobCallbacks,
 	}.WithDefaults()
 }
@@ -46,6 +47,14 @@ func resultBounds(document runtimeconfig.Producer) queue.ResultBounds {
 		return queue.ResultBounds{}
 	}
 	return queue.ResultBounds{MaxAge: seconds(document.ResultRetentionSec), MaxBytes: document.ResultsMaxBytes}
+}
+
+// extendedWindow says for how long ids may outlast the deduplication window.
+func extendedWindow(document runtimeconfig.Producer) queue.ResultBounds {
+	if !document.IDsFollowResults {
+		return queue.ResultBounds{}
+	}
+	return resultBounds(document)
 }
 
 // maxResult is the flow's limit for one result, or 0 if it keeps none.
@@ -78,7 +87,7 @@ func intakeOf(document runtimeconfig.Producer) delivery.SetIntake {
 	}
 }
 
-// deduplication is how long a settled id is remembered. 0 in the document is zero, as in the API.
+// deduplication is how long a settled id is remembered at least. 0 in the document is zero.
 func deduplication(document runtimeconfig.Producer) time.Duration {
 	return seconds(document.DeduplicationSec)
 }

@@ -85,6 +85,10 @@ func TestTheLargestResultFitsTheBoundOnAllResults(t *testing.T) {
 		if got := controllerConfig(document).MaxResultBytes; got != c.want {
 			t.Errorf("%s: a result may have %d bytes, want %d", name, got, c.want)
 		}
+		document.IDsFollowResults = true
+		if got, want := controllerConfig(document).ExtendedWindow, resultBounds(document); got != want {
+			t.Errorf("%s: ids stay within %+v, want %+v", name, got, want)
+		}
 		if got, want := resultBounds(document), (queue.ResultBounds{MaxAge: time.Minute, MaxBytes: c.total}); got != want {
 			t.Errorf("%s: the bounds are %+v, want %+v", name, got, want)
 		}

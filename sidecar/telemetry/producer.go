@@ -100,7 +100,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		cancelled:      desc("cancelled_jobs_total", "Jobs that ended as cancelled."),
 		expired:        desc("expired_jobs_total", "Jobs that became dead letters because they had not started in time."),
 		results:        desc("results", "Stored results."),
-		resultBytes:    desc("result_bytes", "Size of the stored results, as spec.results.maxBytes counts it."),
+		resultBytes:    desc("result_bytes", "Size of the stored results, each counted with 512 bytes more. It excludes logs and inputs."),
 		resultsOmitted: desc("omitted_results_total", "Confirmed jobs whose result was too large, found no room in the queue or was not returned by the worker."),
 		resultsEvicted: desc("evicted_results_total", "Results that spec.results.maxBytes removed within their retention."),
 

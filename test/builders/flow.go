@@ -30,10 +30,9 @@ func MakeFlow(name, namespace string) *FlowBuilder {
 				Retry:                   v1alpha1.QueueRetrySpec{Attempts: 3, BackoffMilliseconds: 100},
 				OperationTimeoutSeconds: 10,
 			},
-			Intake:                     v1alpha1.IntakeSpec{Authentication: v1alpha1.IntakeToken},
-			Backlog:                    v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](1000000), MaxBytes: ptr.To[int64](1 << 30)},
-			Payload:                    v1alpha1.PayloadSpec{MaxBytes: 1 << 20},
-			DeduplicationWindowSeconds: 600,
+			Intake:  v1alpha1.IntakeSpec{Authentication: v1alpha1.IntakeToken},
+			Backlog: v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](1000000), MaxBytes: ptr.To[int64](1 << 30)},
+			Payload: v1alpha1.PayloadSpec{MaxBytes: 1 << 20},
 			Redelivery: v1alpha1.RedeliverySpec{
 				MaxAttempts: ptr.To[int32](20),
 				Backoff:     v1alpha1.RedeliveryBackoff{InitialMilliseconds: 1000, MaxMilliseconds: 60000},

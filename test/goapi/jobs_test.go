@@ -179,3 +179,19 @@ func TestProducerRefusesUnusableJobOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatRunsAgainOnlyAfterItsResultOrAnExplicitWindow(t *testing.T) {
+	for window, want := range map[time.Duration]workpulling.Verdict{0: workpulling.AlreadyConfirmed, 10 * time.Minute: workpulling.Stored} {
+		inBubble(t, window.String(), func(t *testing.T) {
+			p, _ := runProducer(t, workpulling.ProducerOptions{
+				DeduplicationWindow: window, Results: workpulling.ResultOptions{Retention: time.Hour}, Heartbeat: time.Minute,
+			})
+			newWorker(t, workFor(0), workpulling.WorkerOptions{Flows: flowsOf(p)})
+			awaitConfirmed(t, p, submitOne(t, p, job("a")))
+			<-time.After(50 * time.Minute)
+			equal(t, "the verdict after lunch", submitOne(t, p, job("a")).Verdict, want)
+			<-time.After(11 * time.Minute)
+			equal(t, "the verdict after both times", submitOne(t, p, job("a")).Verdict, workpulling.Stored)
+		})
+	}
+}

@@ -24,7 +24,7 @@ func TestTheObjectsThatHoldOnlyDefaults(t *testing.T) {
 }
 
 func TestDisownDefaults(t *testing.T) {
-	const created, applied = `{".":{},"f:maxBytes":{},"f:retentionSeconds":{}}`, `{"f:maxBytes":{},"f:retentionSeconds":{}}`
+	const created, applied = `{".":{},"f:retentionSeconds":{}}`, `{"f:retentionSeconds":{}}`
 	for name, tc := range map[string]struct {
 		retention   int32
 		owned, want string
@@ -37,7 +37,7 @@ func TestDisownDefaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			wrap := func(results string) string { return `{"f:spec":{"f:results":` + results + `}}` }
 			flow := &v1alpha1.WorkPullingFlow{}
-			flow.Spec.Results = &v1alpha1.ResultsSpec{MaxBytes: 128 << 20, RetentionSeconds: tc.retention}
+			flow.Spec.Results = &v1alpha1.ResultsSpec{RetentionSeconds: tc.retention}
 			flow.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "kubectl", FieldsV1: metav1.NewFieldsV1(wrap(tc.owned))}}
 			changed := disownDefaults(flow)
 			if got := flow.ManagedFields[0].FieldsV1.GetRawString(); got != wrap(tc.want) || changed != (tc.want != tc.owned) {

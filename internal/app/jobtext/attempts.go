@@ -94,7 +94,7 @@ func MissingLogs(job client.Job) string {
 	case job.Kept.Withheld:
 		return "hidden; they need the right read-payload, which the role " + access.Admin.Name() + " has"
 	case job.StoredAt.IsZero():
-		return "expired; the flow keeps them for spec.deduplicationWindowSeconds"
+		return "expired; the flow keeps them for spec.deduplicationWindowSeconds; remove that field to keep them with the result"
 	}
 	return "none; the job logged nothing, a crash lost its last second, or its lines were erased or not kept"
 }

@@ -83,7 +83,7 @@ const (
 var lossTexts = map[Loss]string{
 	NotSent:       "the worker did not send it, because it was lost, had to reconnect or runs an older runtime",
 	TooLarge:      "with its headers it exceeds 4 KiB; pass large data by reference",
-	OverAllowance: "the flow had used up its allowance for history, or the half that retries may use; log less, or shorten spec.deduplicationWindowSeconds",
+	OverAllowance: "the flow had used up its allowance for history, or the half that retries may use; log less, or keep finished jobs for a shorter time",
 	NoMemory:      "the producer had no memory for it; log less, or raise the producer's memory limit",
 	CutByQueue:    "a custom queue, or the import of an older release, has cut it",
 }

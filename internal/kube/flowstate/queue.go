@@ -79,7 +79,7 @@ func (f Flow) evictedResults(s *protocolv1.FlowStats) Problem {
 	}
 	cause := "the results are near spec.results.maxBytes, where the oldest are removed"
 	if evicted > 0 {
-		cause = Count(evicted, "result was", "results were") + " removed within the retention, because the results exceed spec.results.maxBytes"
+		cause = Count(evicted, "result was", "results were") + " removed within the retention, because the finished jobs exceed spec.results.maxBytes"
 	}
 	remedy := "raise that limit, or lower spec.results.retentionSeconds if results are read sooner"
 	if batch != "" {
@@ -99,7 +99,7 @@ func droppedLogs(s *protocolv1.FlowStats) Problem {
 	switch history.Loss(s.GetHistoryLoss()) {
 	case history.OverAllowance:
 		return Warning(v1alpha1.ReasonLogsDropped, "they exceed the flow's allowance, of which retries may use half",
-			"repair any task that keeps failing, log less, or shorten spec.deduplicationWindowSeconds").Causing(effect)
+			"repair any task that keeps failing, log less, or keep finished jobs for a shorter time").Causing(effect)
 	case history.NoMemory:
 		return Warning(v1alpha1.ReasonLogsDropped, "they arrive faster than the queue stores them",
 			"log less, or raise the producer's memory limit").Causing(effect)
@@ -214,7 +214,7 @@ func (f Flow) otherRecords(s *protocolv1.FlowStats, bytes int64) content {
 	}
 	return content{
 		bytes, strings.Join(append(names, "job records and the queue's reserve"), ", "),
-		strings.Join(append(remedies, "lower spec.deduplicationWindowSeconds"), ", "),
+		strings.Join(append(remedies, "lower spec.deduplicationWindowSeconds or spec.results.maxBytes"), ", "),
 	}
 }
 

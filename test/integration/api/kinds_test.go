@@ -54,7 +54,7 @@ var _ = Describe("The kinds", func() {
 		flow.Spec.DeduplicationWindowSeconds = 7
 		Expect(env.Client.Status().Update(ctx, flow)).To(Succeed())
 		Expect(flow.Status.Backlog).To(HaveValue(BeZero()), "zero is not absent")
-		Expect(flow.Spec.DeduplicationWindowSeconds).To(Equal(int32(600)), "a status update must not change the spec")
+		Expect(flow.Spec.DeduplicationWindowSeconds).To(BeZero(), "a status update must not change the spec")
 	})
 })
 

@@ -15,7 +15,6 @@ queue:
 intake: {authentication: Token}
 backlog: {maxJobs: 1000000, maxBytes: 1073741824}
 payload: {maxBytes: 1048576}
-deduplicationWindowSeconds: 600
 redelivery:
   maxAttempts: 20
   backoff: {initialMilliseconds: 1000, maxMilliseconds: 60000}

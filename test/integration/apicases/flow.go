@@ -228,6 +228,7 @@ var flowCases = []Case{
 		Refused: "spec.limits.startsPerSecond",
 	},
 	{Name: "results with defaults", Base: Flow, Object: []string{`spec: {results: {}}`}},
+	{Name: "a largest result without a total", Base: Flow, Object: []string{`spec: {results: {maxResultBytes: 8388608}}`}},
 	{Name: "room for one largest result", Base: Flow, Object: []string{`spec: {results: {maxBytes: 2048, maxResultBytes: 1536}}`}},
 	{
 		Name: "no room for one largest result", Base: Flow, Object: []string{`spec: {results: {maxBytes: 2048, maxResultBytes: 1537}}`},

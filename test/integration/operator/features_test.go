@@ -32,7 +32,7 @@ var _ = Describe("Keys, limits, results and a callback", func() {
 			return decodeProducer(config.Data["config.json"])
 		}).Should(And(
 			HaveField("StrictKeys", true), HaveField("SkipDeadLetters", false), HaveField("StartsPerSecond", 0.3), HaveField("MaxConcurrency", 7),
-			HaveField("ResultRetentionSec", int64(86400)), HaveField("ResultsMaxBytes", int64(128<<20)),
+			HaveField("ResultRetentionSec", int64(86400)), HaveField("ResultsMaxBytes", int64(1<<30)), HaveField("IDsFollowResults", true),
 			HaveField("CallbackURL", "http://shop.test/"), HaveField("WakeAheadSec", int64(90))))
 
 		By("reporting a producer before 0.7")

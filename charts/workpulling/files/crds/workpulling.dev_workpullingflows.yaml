@@ -199,10 +199,10 @@ spec:
                 - url
                 type: object
               deduplicationWindowSeconds:
-                default: 600
                 description: deduplicationWindowSeconds is how long a finished job's
                   id is remembered. A job that is submitted again within this time
-                  does not run again. Defaults to 600.
+                  does not run again. Absent means for as long as results are kept,
+                  and at least 600.
                 format: int32
                 maximum: 604800
                 minimum: 1
@@ -234,9 +234,9 @@ spec:
                 - Batched
                 type: string
               history:
-                description: history keeps the logs and inputs of jobs until deduplicationWindowSeconds
-                  after their end. Reading them needs the verb read-payload. A change
-                  takes effect without a restart.
+                description: history keeps the logs and inputs of jobs for as long
+                  as their ids are remembered. Reading them needs the verb read-payload.
+                  A change takes effect without a restart.
                 minProperties: 1
                 nullable: true
                 properties:
@@ -4085,12 +4085,11 @@ spec:
                   results.
                 properties:
                   maxBytes:
-                    default: 134217728
                     description: maxBytes limits the total size of all results. Each
-                      counts its size plus 512 bytes. Above the limit, the oldest
-                      are removed early. Results are stored in the queue, so allow
-                      for them in its volume or memory. Defaults to 134217728 (128
-                      MiB).
+                      counts its size plus 512 bytes. Without deduplicationWindowSeconds,
+                      the logs and inputs of successes count too. Above the limit,
+                      the oldest are removed early. Absent means a tenth of a Local
+                      queue's volume, and otherwise 1 GiB.
                     format: int64
                     maximum: 17592186044416
                     minimum: 1024
@@ -4116,8 +4115,8 @@ spec:
                 x-kubernetes-validations:
                 - message: maxBytes must be at least maxResultBytes plus 512, or the
                     largest result could not be kept
-                  rule: '!has(self.maxResultBytes) || self.maxResultBytes + 512 <=
-                    self.maxBytes'
+                  rule: '!has(self.maxResultBytes) || !has(self.maxBytes) || self.maxResultBytes
+                    + 512 <= self.maxBytes'
               runtime:
                 default: {}
                 description: runtime configures Workpulling's container in the producer

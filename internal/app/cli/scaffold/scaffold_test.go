@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -32,7 +33,7 @@ func TestTheCopyOfThePythonSDKHasEveryModule(t *testing.T) {
 	})).To(gomega.Succeed())
 }
 
-func TestATaskAppHasRoomForADayOfResults(t *testing.T) {
+func TestATaskAppKeepsIDsAsLongAsADayOfResults(t *testing.T) {
 	for _, language := range []string{"python", "node", "go"} {
 		g, dir := gomega.NewWithT(t), t.TempDir()
 		g.Expect(Project{Name: "shop", Language: language, SDK: HasSDK(language), Tasks: true}.Write(dir)).To(gomega.ContainElement("flow.yaml"))
@@ -40,8 +41,10 @@ func TestATaskAppHasRoomForADayOfResults(t *testing.T) {
 		g.Expect(err).NotTo(gomega.HaveOccurred())
 		var flow v1alpha1.WorkPullingFlow
 		g.Expect(yaml.Unmarshal(manifest, &flow)).To(gomega.Succeed()) // the first document
+		document := podbuilder.ProducerDocument(&flow, runtimeconfig.IntakeOpen)
+		g.Expect(document.IDsFollowResults).To(gomega.BeTrue(), language)
 		for jobs, resultBytes := range map[int]int{1_000_000: 500, 400_000: 2000} {
-			g.Expect(flow.Spec.Results.MaxBytes).To(gomega.BeNumerically(">=", jobs*(resultBytes+queue.ResultOverhead)), language)
+			g.Expect(document.ResultsMaxBytes).To(gomega.BeNumerically(">=", jobs*(resultBytes+queue.ResultOverhead)), language)
 		}
 	}
 }

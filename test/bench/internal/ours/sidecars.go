@@ -247,7 +247,7 @@ func (s *Sidecars) flow() runtimeconfig.Producer {
 		OperatorAddress: "127.0.0.1:9", OperatorHost: "operator", // nobody is there, and nothing needs it
 	}
 	if s.Tasks {
-		flow.DeduplicationSec = 86400
+		flow.IDsFollowResults = true
 		flow.ResultRetentionSec = 86400
 		flow.ResultsMaxBytes = 1 << 30
 		flow.MaxAttempts = 150

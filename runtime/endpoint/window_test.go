@@ -1,0 +1,172 @@
+package endpoint_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+const longRetention = 10 * time.Minute
+
+// extendWindow keeps ids with their results, and for taskWindow at least.
+func extendWindow(maxBytes int64) func(*endpoint.ProducerOptions) {
+	return func(o *endpoint.ProducerOptions) {
+		o.Results = queue.ResultBounds{MaxAge: longRetention, MaxBytes: maxBytes}
+		o.Config.DeduplicationWindow = taskWindow
+		o.Config.ExtendedWindow = o.Results
+		o.Config.History.Inputs = true
+	}
+}
+
+// storeEach stores one job a second, whose input has about that many bytes.
+func (f taskFlow) storeEach(from, to, inputBytes int, headers ...string) (refs []queue.JobRef) {
+	for i := from; i < to; i++ {
+		refs = append(refs, f.store(fmt.Sprint(i), append(headers, "ce-padding="+strings.Repeat("x", inputBytes))...))
+		<-time.After(time.Second)
+	}
+	return refs
+}
+
+// kept counts the ids and the results that the queue has of the first n jobs. It fails for a result without its id.
+func (f taskFlow) kept(n int) (ids, results int) {
+	f.t.Helper()
+	for i := range n {
+		_, hasID, err := f.queue.Lookup(f.t.Context(), fmt.Sprint(i))
+		f.must(err)
+		_, hasResult, err := f.queue.ReadResult(f.t.Context(), fmt.Sprint(i))
+		f.must(err)
+		if hasID {
+			ids++
+		}
+		if hasResult {
+			results++
+		}
+		if hasResult && !hasID && f.options.Config.ExtendedWindow.MaxAge > 0 {
+			f.t.Errorf("job %d has its result, but would run again", i)
+		}
+	}
+	return ids, results
+}
+
+func (f taskFlow) restart() {
+	f.stop()
+	f.start(f.t)
+	<-time.After(3 * time.Second)
+}
+
+func TestAnIDStaysAsLongAsItsResult(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := startTaskFlow(t, extendWindow(1<<20))
+		f.storeEach(0, 3, 10)
+		<-time.After(longRetention / 2)
+		f.restart()
+		<-time.After(longRetention/2 - 20*time.Second)
+		if ids, results := f.kept(3); ids != 3 || results != 3 {
+			t.Errorf("just within the retention, %d ids and %d results are kept", ids, results)
+		}
+		<-time.After(30 * time.Second)
+		if ids, results := f.kept(3); ids != 0 || results != 0 {
+			t.Errorf("after the retention, %d ids and %d results are kept", ids, results)
+		}
+	})
+}
+
+func TestAnExplicitWindowEndsBeforeTheResultAndEvictsNoneForInputs(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := startTaskFlow(t, extendWindow(64<<10))
+		f.options.Config.ExtendedWindow = queue.ResultBounds{}
+		f.producer.Reconfigure(f.options.Config)
+		f.storeEach(0, 50, 3000)
+		<-time.After(2 * taskWindow)
+		if ids, results := f.kept(50); ids != 0 || results != 50 {
+			t.Errorf("%d ids and %d results are kept", ids, results)
+		}
+	})
+}
+
+func TestTheOldestJobsMakeRoom(t *testing.T) {
+	const maxBytes, jobs = 100 << 10, 300
+	for name, c := range map[string]struct {
+		inputBytes int
+		// fit is how many of the jobs have room.
+		fit int
+	}{
+		"for results": {inputBytes: 5000, fit: maxBytes / queue.ResultOverhead}, // such an input is not kept
+		"for inputs":  {inputBytes: 3500, fit: maxBytes / (3500 + queue.ResultOverhead)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
+				f := startTaskFlow(t, extendWindow(maxBytes))
+				for from := 0; from < jobs; from += 20 { // no producer sees enough jobs to fill the room
+					f.restart()
+					f.storeEach(from, from+20, c.inputBytes)
+					<-time.After(5 * time.Second)
+				}
+				<-time.After(2 * taskWindow)
+				if f.stats(t).EvictedResults == 0 {
+					t.Error("no eviction is reported")
+				}
+				for range 2 {
+					const margin = 10 // a span, and the jobs of one round of compaction
+					if ids, results := f.kept(jobs); results < c.fit-margin || results > c.fit || ids > c.fit+margin {
+						t.Errorf("%d ids and %d results are kept, want about %d", ids, results, c.fit)
+					}
+					f.restart()
+					<-time.After(2 * taskWindow)
+				}
+			})
+		})
+	}
+}
+
+func TestAnIDOutlastsItsEvictedResultForTheMinimumWindow(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := startTaskFlow(t, func(o *endpoint.ProducerOptions) {
+			extendWindow(2 * queue.ResultOverhead)(o)
+			o.Config.DeduplicationWindow = time.Minute
+		})
+		f.storeEach(0, 30, 3000)
+		<-time.After(20 * time.Second)
+		if ids, results := f.kept(30); ids != 30 || results != 2 {
+			t.Errorf("%d ids and %d results are kept", ids, results)
+		}
+	})
+}
+
+func TestTheIDsOfCancelledJobsAreBoundedToo(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		const fit = 20
+		f := startTaskFlow(t, extendWindow(fit*queue.ResultOverhead))
+		for _, ref := range f.storeEach(0, 100, 0, "workpulling-delay=1h") {
+			_, err := f.producer.Cancel(t.Context(), ref, "test")
+			f.must(err)
+			<-time.After(time.Second)
+		}
+		<-time.After(2 * taskWindow)
+		if ids, _ := f.kept(100); ids < fit || ids > fit+10 {
+			t.Errorf("%d ids are kept, want about %d", ids, fit)
+		}
+	})
+}
+
+func TestInputsEvictNoResultThatAFinalStepNeeds(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := startTaskFlow(t, extendWindow(64<<10))
+		_, err := f.producer.Batches().Link(t.Context(), batches.Submission{Owner: "shop", Name: "may"})
+		f.must(err)
+		f.storeEach(0, 50, 3500)
+		<-time.After(2 * taskWindow)
+		if results := f.stats(t).Results.Results; results != 50 {
+			t.Errorf("%d of 50 results are kept", results)
+		}
+		if _, ok, _ := f.queue.Lookup(t.Context(), "0"); ok {
+			t.Error("the oldest input has not made room")
+		}
+	})
+}
