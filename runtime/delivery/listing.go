@@ -35,6 +35,8 @@ type JobCounts struct {
 type JobFilter struct {
 	Phase JobPhase
 	Key   protocol.KeyHash
+	// Tried leaves out the jobs that wait for their first delivery, or are in it.
+	Tried bool
 }
 
 // ListedJob is a stored job as the Controller knows it. The queue has its id and key.
@@ -79,8 +81,9 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 			upTo = min(upTo, jobs[limit-1].StoreSeq)
 		}
 	}
-	wants := func(seq int64, key protocol.KeyHash) bool {
-		return seq > after && seq <= upTo && cmp.Or(filter.Key, key) == key
+	wants := func(seq int64, key protocol.KeyHash, tried bool) bool {
+		matches := cmp.Or(filter.Key, key) == key && (tried || !filter.Tried)
+		return seq > after && seq <= upTo && matches
 	}
 	add := func(j ListedJob) {
 		if cmp.Or(filter.Phase, j.Phase) != j.Phase {
@@ -95,8 +98,8 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 		scan = max(scan, listScan)
 	}
 	if filter.Phase != JobRunning { // no job in the backlog runs
-		scanned := c.jobs.backlog.Scan(after, scan, func(w backlog.Waiting) {
-			if wants(w.Seq, w.Key) {
+		scanned := c.jobs.backlog.Scan(after, scan, func(w backlog.Waiting, tried bool) {
+			if wants(w.Seq, w.Key, tried) {
 				add(c.describeWaiting(w))
 			}
 		})
@@ -105,7 +108,7 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 	delayReasons := map[int64]string{} // the scan knows only what the index does
 	for _, j := range c.jobs.byID {
 		switch {
-		case !wants(j.Seq, j.Key): // not asked for
+		case !wants(j.Seq, j.Key, j.Tried()): // not asked for
 		case !j.Indexed():
 			add(c.describe(j))
 		case j.Postponed:

@@ -573,6 +573,29 @@ func TestListJobsPagesThroughEveryKindOfJob(t *testing.T) {
 	w.equal("a blocked job", listed, ListedJob{StoreSeq: 4, Phase: JobBlocked, Wait: waits.KeyBusy, BlockedBy: "other jobs of its key"})
 }
 
+func TestListJobsFindsTheTriedJobsOnOnePage(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MemoryBytes, c.NeverPause = 100, true })
+	p, a := w.producer(10), w.worker("a", concurrency(2))
+	p.submit(newJob("plain"), optionJob("keyed", "key=k"))
+	w.advance(time.Second)
+	w.step(SetIntake{Open: true})
+	a.finish("plain", protocol.Nacked)
+	a.finish("keyed", protocol.Nacked)
+	for i := range 20 {
+		p.submit(newJob(fmt.Sprint("p", i)), optionJob(fmt.Sprint("k", i), "key=k"))
+	}
+	for _, state := range []string{"in a back-off", "due", "reloaded"} {
+		if state == "reloaded" {
+			w.restart()
+		}
+		page, next := w.ctl.ListJobs(JobFilter{Tried: true}, 0, 4)
+		if len(page) != 2 || page[0].StoreSeq != 1 || page[1].StoreSeq != 2 || next != 0 {
+			t.Errorf("%s: the page is %+v, and the next follows %d", state, page, next)
+		}
+		w.advance(time.Minute)
+	}
+}
+
 // Every job must run once it may, beside no other job of its key, and after all that precede it.
 func TestStrictKeysHoldThroughRandomFaults(t *testing.T) {
 	config := func(c *ControllerConfig) {

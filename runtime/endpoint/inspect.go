@@ -11,6 +11,7 @@ import (
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
@@ -126,11 +127,12 @@ var (
 
 func (jq *jobQueries) list(ctx context.Context, q JobQuery) (JobPage, error) {
 	q.Limit = min(cmp.Or(max(q.Limit, 0), defaultPage), maxPage)
-	if q.State != "" && !slices.Contains(jobStatuses, q.State) && !isPhase(q.State) {
+	unfinished := isPhase(q.State) || q.State == queue.StatusStored || q.State == jobjson.StateRetrying
+	if q.State != "" && !slices.Contains(jobStatuses, q.State) && !unfinished {
 		return JobPage{}, fmt.Errorf("%w: state %q is none of %v and %v", protocol.ErrInvalid, q.State, jobPhases, jobStatuses)
 	}
 	read, limit := jq.scanJobs, q.Limit
-	if isPhase(q.State) || q.State == queue.StatusStored {
+	if unfinished {
 		read = jq.listStored
 	}
 	if q.IDPrefix != "" || q.Type != "" || !q.Since.IsZero() {
@@ -196,7 +198,7 @@ func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]J
 
 // listStored lists jobs from the Controller, which alone knows their phases.
 func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, error) {
-	filter := delivery.JobFilter{Key: protocol.HashKey(q.Key)}
+	filter := delivery.JobFilter{Key: protocol.HashKey(q.Key), Tried: q.State == jobjson.StateRetrying}
 	if isPhase(q.State) {
 		filter.Phase = delivery.JobPhase(q.State)
 	}
@@ -218,6 +220,9 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 	}
 	if err := jq.loop.call(ctx, func() { jq.addExcusedFailures(page.Jobs) }); err != nil {
 		return JobPage{}, err
+	}
+	if filter.Tried { // a try can end without a failure, as in a drain
+		page.Jobs = slices.DeleteFunc(page.Jobs, func(job JobSummary) bool { return !job.Retrying() })
 	}
 	if err := jq.addTypes(ctx, page.Jobs); err != nil {
 		return JobPage{}, err

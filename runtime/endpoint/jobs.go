@@ -11,7 +11,7 @@ import (
 
 // JobQuery selects jobs for ListJobs and CancelJobs. A zero field matches every job.
 type JobQuery struct {
-	// State is a delivery.JobPhase or one of the queue's Status constants.
+	// State is a delivery.JobPhase, one of the queue's Status constants or, in a list, jobjson.StateRetrying.
 	State string
 	Key   string
 	// IDPrefix is the start of the full id.
@@ -41,6 +41,11 @@ type JobSummary struct {
 	// A finished job has these and its Worker only while its summary is kept.
 	Type               string
 	StartedAt, EndedAt time.Time
+}
+
+// Retrying reports whether the job is unfinished and has failed, even if that used no attempt.
+func (j *JobSummary) Retrying() bool {
+	return j.Status == queue.StatusStored && (j.Attempts > 0 || j.Reason != "")
 }
 
 // JobPage is one page of a list. It can be empty and still have a successor.

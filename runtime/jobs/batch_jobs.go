@@ -44,7 +44,7 @@ type member struct {
 }
 
 // scanBatch returns one page of a batch's matching jobs. An empty page can have a successor.
-func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.JobQuery) (page []member, next int64, err error) {
+func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.JobQuery) (page []*member, next int64, err error) {
 	status := q.State
 	if slices.Contains(unfinishedStates, status) {
 		status = queue.StatusStored
@@ -57,21 +57,13 @@ func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.Job
 		if next-q.After >= MaxScan {
 			return page, next, nil
 		}
-		records, err := s.Producer.Batches().Members(ctx, b, next, size)
+		candidates, err := s.readMembers(ctx, b, next, size)
 		if err != nil {
-			return nil, 0, batchError(err)
+			return nil, 0, err
 		}
-		var candidates []member
-		for i, m := range records {
-			if cmp.Or(status, m.State) == m.State && strings.HasPrefix(m.ID, q.IDPrefix) {
-				candidate := member{
-					position: next + int64(i) + 1, foreign: m.Foreign, file: m.File,
-					JobRef: m.Ref(),
-					Status: m.State,
-				}
-				candidates = append(candidates, candidate)
-			}
-		}
+		candidates = slices.DeleteFunc(candidates, func(m *member) bool {
+			return cmp.Or(status, m.Status) != m.Status || !strings.HasPrefix(m.MessageID, q.IDPrefix)
+		})
 		if err := s.describeMembers(ctx, candidates); err != nil {
 			return nil, 0, err
 		}
@@ -87,8 +79,18 @@ func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.Job
 	return page, 0, nil
 }
 
+// readMembers returns what the batch has on record of at most limit jobs.
+func (s Service) readMembers(ctx context.Context, b *batches.Batch, after, limit int64) ([]*member, error) {
+	records, err := s.Producer.Batches().Members(ctx, b, after, limit)
+	members := make([]*member, len(records))
+	for i, m := range records {
+		members[i] = &member{position: after + int64(i) + 1, foreign: m.Foreign, file: m.File, JobRef: m.Ref(), Status: m.State}
+	}
+	return members, batchError(err)
+}
+
 // describeMembers adds what the queue still has of each job: its record, or else its summary.
-func (s Service) describeMembers(ctx context.Context, members []member) error {
+func (s Service) describeMembers(ctx context.Context, members []*member) error {
 	sequences := make([]int64, len(members))
 	for i, m := range members {
 		sequences[i] = m.StoreSeq
@@ -101,9 +103,9 @@ func (s Service) describeMembers(ctx context.Context, members []member) error {
 	var refs []queue.JobRef
 	for i, m := range members {
 		if m.MessageID != "" && current[i].MessageID == m.MessageID {
-			members[i].JobSummary = current[i]
+			m.JobSummary = current[i]
 		} else if m.Status == queue.StatusConfirmed {
-			forgotten = append(forgotten, &members[i])
+			forgotten = append(forgotten, m)
 			refs = append(refs, m.JobRef)
 		}
 	}
@@ -209,7 +211,7 @@ func (s Service) RedriveBatch(ctx context.Context, name string, after int64, rea
 			letters[i] = jobjson.DeadLetter{ID: m.MessageID, Sequence: m.StoreSeq}
 		}
 		done, err = s.DecideMany(ctx, Redrive, letters, reason, timeout)
-		if last := slices.IndexFunc(members, func(m member) bool { return m.StoreSeq == done.Next }); last >= 0 {
+		if last := slices.IndexFunc(members, func(m *member) bool { return m.StoreSeq == done.Next }); last >= 0 {
 			next = members[last].position
 		}
 		done.Next = next
@@ -232,11 +234,17 @@ func (s Service) BatchResults(ctx context.Context, name string, after int64, lim
 }
 
 func (s Service) readResults(ctx context.Context, b *batches.Batch, after int64, limit int) (page []jobjson.BatchResult, next int64, err error) {
-	members, next, err := s.scanBatch(ctx, b, endpoint.JobQuery{After: after, Limit: pageLimit(limit)})
-	if err != nil {
+	members, err := s.readMembers(ctx, b, after, int64(pageLimit(limit)))
+	if err != nil || len(members) == 0 {
 		return nil, 0, err
 	}
-	s.hideInMembers(ctx, b.Owner, members)
+	next = members[len(members)-1].position % b.Size
+	// A success is final, so only the others need a look at the queue.
+	others := slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m.Status == queue.StatusConfirmed })
+	if err := s.describeMembers(ctx, others); err != nil {
+		return nil, 0, err
+	}
+	s.hideInMembers(ctx, b.Owner, others)
 	mayReadAll := sync.OnceValue(func() error { return s.Caller.check(ctx, transport.VerbReadResult) })
 	mayLookUp := sync.OnceValue(func() bool { return s.Caller.check(ctx, transport.VerbGet) == nil || mayReadAll() == nil })
 	var confirmed []string

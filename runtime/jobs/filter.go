@@ -17,7 +17,7 @@ func Narrowed(q endpoint.JobQuery) bool {
 
 // matchesMember checks a batch's job against a query.
 func matchesMember(q endpoint.JobQuery, job endpoint.JobSummary) bool {
-	retries := q.State == jobjson.StateRetrying && retrying(job)
+	retries := q.State == jobjson.StateRetrying && job.Retrying()
 	inState := q.State == "" || q.State == job.Status || q.State == string(job.Phase) || retries
 	return inState && q.Matches(job)
 }

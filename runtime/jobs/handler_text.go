@@ -135,7 +135,7 @@ func (s Service) hideInDeadLetters(ctx context.Context, letters []jobjson.DeadLe
 	return s.hideText(ctx, texts...)
 }
 
-func (s Service) hideInMembers(ctx context.Context, owner string, members []member) {
+func (s Service) hideInMembers(ctx context.Context, owner string, members []*member) {
 	texts := make([]jobText, len(members))
 	for i := range members {
 		texts[i] = textOfSummary(&members[i].JobSummary, owner)

@@ -25,7 +25,7 @@ func (s Service) Retry(ctx context.Context, sequences []int64, reason string) (i
 	}
 	var refs []queue.JobRef
 	for _, job := range found {
-		if !retrying(job) && !s.isHeld(job) {
+		if !job.Retrying() && !s.isHeld(job) {
 			continue
 		}
 		switch delayed, err := s.delayedByHandler(ctx, job); {

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -172,26 +173,56 @@ func (read attachmentReader) callback(n int64) (queue.Callback, error) {
 
 // ReadResult implements queue.FeatureQueue.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
-	return q.readResult(ctx, messageID, true)
+	results, err := q.ReadResults(ctx, []string{messageID}, math.MaxInt64)
+	if err != nil {
+		return queue.StoredResult{}, false, err
+	}
+	return results[0], results[0].MessageID != "", nil
 }
 
 // ReadResults implements queue.FeatureQueue.
 func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
-	// Each id has its own view, because a view of the whole list would block the writer.
-	return ledger.ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) {
-		return q.readResult(ctx, id, maxBytes != queue.WithoutBodies)
+	ids = slices.Clone(ids)
+	return readView(ctx, q, func(v *view) ([]queue.StoredResult, error) {
+		read, err := v.resultReader(ids)
+		if err != nil {
+			return nil, err
+		}
+		return ledger.ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) {
+			n, head, err := read.resultOf(id)
+			result := head.StoredResult
+			if err == nil && maxBytes != queue.WithoutBodies {
+				result, err = read.result(n, head)
+			}
+			return result, result.MessageID != "", cmp.Or(err, ctx.Err())
+		})
 	})
 }
 
-func (q *Queue) readResult(ctx context.Context, messageID string, withBody bool) (queue.StoredResult, bool, error) {
-	result, err := readView(ctx, q, func(v *view) (queue.StoredResult, error) {
-		n, head, err := attachmentReader(v.locked().attachment).resultOf(messageID)
-		if err != nil || !withBody {
-			return head.StoredResult, err
+// resultReader reads the results of some ids without blocking the writer. A result changes only together
+// with its entry in the index, so the tree is current for each id that the memtables lack.
+func (v *view) resultReader(ids []string) (attachmentReader, error) {
+	buffered := map[attachmentKey][]byte{}
+	for _, id := range ids {
+		number, ok := v.bufferedAttachment(resultIDKey(id))
+		if !ok {
+			continue
 		}
-		return attachmentReader(v.attachment).result(n, head)
-	})
-	return result, result.MessageID != "", err
+		buffered[resultIDKey(id)] = number
+		n := keySeq(number)
+		for _, key := range [...]attachmentKey{kindResult.key(n), kindResultBody.key(n)} {
+			if value, ok := v.bufferedAttachment(key); ok {
+				buffered[key] = value
+			}
+		}
+	}
+	t, err := v.tree()
+	return func(key attachmentKey) ([]byte, error) {
+		if value, ok := buffered[key]; ok {
+			return value, nil
+		}
+		return t.attachment(key)
+	}, err
 }
 
 // TrimResults implements queue.FeatureQueue.

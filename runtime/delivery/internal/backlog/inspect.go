@@ -54,28 +54,30 @@ func (b *Backlog[J]) Waits() waits.Counts {
 
 // Scan visits jobs above a sequence that are Indexed or have no MessageID, in no particular order. It
 // visits at least all up to the sequence that it returns. Those are n or more, unless there are no more.
-func (b *Backlog[J]) Scan(after int64, n int, visit func(Waiting)) (upTo int64) {
+// tried is Meta.Tried.
+func (b *Backlog[J]) Scan(after int64, n int, visit func(w Waiting, tried bool)) (upTo int64) {
 	upTo = math.MaxInt64
 	ids := b.index.After(after, n)
 	for _, id := range ids {
-		visit(b.describeIndexed(id))
+		m := metaOfIndexed(b.index.Job(id))
+		visit(b.describeIndexed(id), m.Tried())
 	}
 	if len(ids) == n {
 		upTo = b.index.Job(ids[n-1]).Seq
 	}
 	for f, why := range map[*fifo[J]]waits.Reason{&b.held: waits.Recovery, &b.fresh: waits.Slot} {
 		seen := 0
-		for seq := range f.packed.after(after) {
-			visit(Waiting{Seq: seq, Wait: why})
+		for m := range f.packed.after(after) {
+			visit(Waiting{Seq: m.Seq, Wait: why}, m.Tried())
 			if seen++; seen == n {
-				upTo = min(upTo, seq)
+				upTo = min(upTo, m.Seq)
 				break
 			}
 		}
 	}
-	for seq := range b.unnamed {
+	for seq, e := range b.unnamed {
 		if seq > after {
-			visit(Waiting{Seq: seq, Wait: waits.Slot})
+			visit(Waiting{Seq: seq, Wait: waits.Slot}, e.Tried())
 		}
 	}
 	return upTo

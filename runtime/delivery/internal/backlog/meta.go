@@ -43,6 +43,9 @@ func (m *Meta) SetOptions(s *protocol.Schedule) {
 	m.Expires = UnixNano(s.Expires)
 }
 
+// Tried reports whether a delivery of the job has ended without settling it.
+func (m *Meta) Tried() bool { return m.Retrying || m.Attempts > 0 || m.Uncounted > 0 }
+
 // Ranked reports whether the job has a priority or a key.
 func (m *Meta) Ranked() bool { return m.Key != 0 || m.Priority != protocol.PriorityNormal }
 

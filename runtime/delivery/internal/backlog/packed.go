@@ -116,12 +116,12 @@ func (p *Packed) upTo(seq int64) (found int64) {
 	return found
 }
 
-// after yields the sequences above seq in ascending order.
-func (p *Packed) after(seq int64) iter.Seq[int64] {
-	return func(yield func(int64) bool) {
+// after yields the jobs above seq in ascending order.
+func (p *Packed) after(seq int64) iter.Seq[Meta] {
+	return func(yield func(Meta) bool) {
 		for n := p.runOf(seq); p.runs.Has(n); n++ {
 			for r := p.runs.At(n); r.jobs > 0; {
-				if j := r.pop(); j.Seq > seq && !yield(j.Seq) {
+				if j := r.pop(); j.Seq > seq && !yield(j.Meta) {
 					return
 				}
 			}
