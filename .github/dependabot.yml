@@ -1,9 +1,9 @@
 version: 2
 updates:
-  # `make update-modules` updates the main module and those that import it, which Dependabot would leave untidy.
+  # `make update-modules` updates the main module and those that follow its versions, which Dependabot would leave untidy.
   # The local cluster and its metrics server are left out, because they follow a Kubernetes release.
   - package-ecosystem: gomod
-    directories: [/hack/release, /hack/tools, /hack/tools/buf, /hack/tools/lint, /test/gitops, /test/helm]
+    directories: [/hack/release, /hack/tools, /hack/tools/buf, /hack/tools/lint]
     schedule: {interval: weekly}
     cooldown: {default-days: 7}
     groups:

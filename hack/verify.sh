@@ -18,6 +18,7 @@ step() {
 }
 
 # 1. Regenerate.
+step "shared dependencies" hack/align-modules.sh
 step "generate" make generate
 step "manifests" make manifests
 step "proto" make proto
