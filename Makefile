@@ -34,8 +34,11 @@ export PATH := $(CACHE)/go/bin:$(PATH)
 export CGO_ENABLED := 0
 # TIMEOUT ends a test program that hangs. It replaces Go's ten minutes, which some suites need in full.
 TIMEOUT ?= 2h
+# Compiling and linking take about a third less time without a debugger's data and with fewer garbage collections.
+# The machine code is the same. Only Go's tools get that GOGC, because the sidecars size their memory by theirs.
+FAST_BUILD := -gcflags=all=-dwarf=false -ldflags=-w '-toolexec=env GOGC=400'
 # `make lint` vets every module with every build tag, so `go test` does not repeat that.
-export GOFLAGS := -trimpath -vet=off -timeout=$(TIMEOUT)
+export GOFLAGS := -trimpath -vet=off -timeout=$(TIMEOUT) $(FAST_BUILD)
 # Each spec on a cluster has its own limit, so a suite's limit only has to be out of reach.
 # Ginkgo's command would turn 0 into its default of one hour.
 CLUSTER_TIMEOUT ?= 24h
@@ -71,7 +74,7 @@ test: $(GOTESTSUM) ## Run the product's tests without the longest ones (needs Go
 	@hack/build-progress.sh ./cmd/...
 	@packages=$$($(if $(FULL),$(ALL_PACKAGES),$(SHIPPED_PACKAGES))); \
 		$(PROGRESS) "unit tests" $(TEST_SUMMARY) $(if $(FULL),,--hide-summary skipped) --jsonfile $(TEST_RESULTS) -- \
-		$(if $(FULL),,-short) $(FAST_LINK) -timeout 30m -p $(TESTS_AT_ONCE) $$packages
+		$(if $(FULL),,-short) -timeout 30m -p $(TESTS_AT_ONCE) $$packages
 	@echo "✓ $(if $(FULL),the tests of the main module passed,the short tests passed; make test-all adds the rest)"
 
 .PHONY: demo
@@ -108,9 +111,6 @@ ALL_PACKAGES = go list -find $(SLOW_TESTS) ./...
 # SLOW_TESTS adds test/goapi, which holds the tests of the root package.
 SHIPPED_PACKAGES = go list -find $(SLOW_TESTS) $$(go list -find ./... | grep -vE '/workpulling/(examples|hack|test|runtime/simulation/cmd)(/|$$)')
 TESTS_AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 4))
-# Linking the test programs is a third of the work, and is faster with fewer garbage collections.
-# The tests keep the default, because the sidecars size their memory by it.
-FAST_LINK := -toolexec 'env GOGC=400'
 TEST_SUMMARY := $(GOTESTSUM) --format pkgname --format-hide-empty-pkg
 # Unlike plain `go test`, this names the tests that were skipped. Its argument is a module's directory.
 GO_TEST_IN = $(TEST_SUMMARY) --raw-command -- go test -C $(1) -json
@@ -228,7 +228,7 @@ RACE_TESTS = $$(hack/concurrent-packages.sh $(SLOW_TESTS) . ./test/goapi ./runti
 .PHONY: test-race
 test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (QUICK=1 without the longest, SKIP=regexp of tests; needs a C compiler)
 	@hack/setup.sh race
-	@$(PROGRESS) "race tests" env CGO_ENABLED=1 WORKPULLING_QUICK_RACE=$(QUICK) $(TEST_SUMMARY) -- $(FAST_LINK) -race -skip '$(SKIP)' -p $(TESTS_AT_ONCE) $(RACE_TESTS)
+	@$(PROGRESS) "race tests" env CGO_ENABLED=1 WORKPULLING_QUICK_RACE=$(QUICK) $(TEST_SUMMARY) -- -race -skip '$(SKIP)' -p $(TESTS_AT_ONCE) $(RACE_TESTS)
 
 # The specs mostly wait, so they run in several processes. Each process of the operator's suite needs a control plane of its own.
 GINKGO = go tool ginkgo run --silence-skips
@@ -371,16 +371,17 @@ microbench: ## Run the benchmarks of single packages
 ##@ Develop
 
 .PHONY: build
-build: ## Build the binaries into bin/
+build: export GOFLAGS := -trimpath
+build: ## Build the binaries into bin/, with the data that a debugger needs
 	@hack/build-progress.sh ./cmd/...
-	@CGO_ENABLED=0 go build -trimpath -o bin/ ./cmd/...
+	@go build -o bin/ ./cmd/...
 
 .PHONY: fmt
 fmt: $(GOLANGCI_LINT) ## Format the code
 	@$(GOLANGCI_LINT) fmt
 
 .PHONY: update-modules
-update-modules: ## Update the dependencies of the main module and of those that import it (ARGS='module@version …' for some)
+update-modules: ## Update the dependencies of the main module and of those that follow it (ARGS='module@version …' for some)
 	@hack/update-modules.sh $(ARGS)
 
 .PHONY: generate

@@ -9,9 +9,9 @@ read -ra summary <<<"$TEST_SUMMARY"
 work=$(hack/released.sh "$release")
 export WORKPULLING_REQUIRE_POSTGRES=1
 
-# Linking is much faster without a debugger's symbols, and with fewer garbage collections.
+# Linking is much faster without symbols.
 build() {
-	GOGC=400 hack/progress.sh "building $1" go build -C "$2" -ldflags '-s -w' -o bin/ ./cmd/workpulling
+	hack/progress.sh "building $1" go build -C "$2" -ldflags '-s -w' -o bin/ ./cmd/workpulling
 }
 compat_tests=("${summary[@]}" -- -tags compat -ldflags '-s -w' -count=1 -parallel 4 ./test/compat -release="$work")
 

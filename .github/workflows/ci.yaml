@@ -82,7 +82,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     env: # as in the Makefile, so that the steps share one build cache
       CGO_ENABLED: "0"
-      GOFLAGS: -trimpath
+      GOFLAGS: -trimpath -gcflags=all=-dwarf=false
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
