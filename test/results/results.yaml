@@ -291,6 +291,14 @@ failover: |
   | Deleted | 1 to 3 s | 2 to 4 s |
   | Killed | 16 to 17 s | 18 to 23 s |
   | Partitioned | 16 to 17 s | 18 to 23 s |
+fan-out-growth: |
+  `go test ./test/goapi -run - -bench FanOutGrowth -benchtime 1x` at commit 25efb0bb, on two cores of an AMD EPYC. One run each.
+
+  | Members | Store | Run | Read the results | List those that are retrying |
+  |--:|--:|--:|--:|--:|
+  | 5,000 | 28 | 56 | 5.7 | 0.4 |
+  | 50,000 | 31 | 67 | 10 | 0.2 |
+  | 500,000 | 48 | 72 | 8.1 | 0.2 |
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
