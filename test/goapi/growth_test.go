@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // BenchmarkFanOutGrowth reports the CPU time for each member of a fan-out on a Local queue, in a flow like
@@ -20,7 +20,7 @@ func BenchmarkFanOutGrowth(b *testing.B) {
 			spent := map[string]time.Duration{}
 			for b.Loop() {
 				fanOut(b, members, func(step string, do func()) {
-					before := cpuTime(b)
+					before := time.Duration(transporttest.ProcessorTime(b))
 					do()
 					spent[step] += cpuTimeWhenIdle(b) - before
 				})
@@ -32,22 +32,13 @@ func BenchmarkFanOutGrowth(b *testing.B) {
 	}
 }
 
-func cpuTime(b *testing.B) time.Duration {
-	b.Helper()
-	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-}
-
 // cpuTimeWhenIdle lets a step's background work, such as a flush, count toward that step.
 func cpuTimeWhenIdle(b *testing.B) time.Duration {
 	b.Helper()
 	const interval = 300 * time.Millisecond
-	for before := cpuTime(b); ; {
+	for before := time.Duration(transporttest.ProcessorTime(b)); ; {
 		<-time.After(interval)
-		after := cpuTime(b)
+		after := time.Duration(transporttest.ProcessorTime(b))
 		if after-before < interval/20 {
 			return after
 		}
