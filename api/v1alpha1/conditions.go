@@ -443,7 +443,8 @@ const (
 	// or the next one cannot be stored.
 	ReasonScheduleHeldUp = "ScheduleHeldUp"
 	// ReasonJobHeldBack: a job may have crashed its worker, and waits until a worker can
-	// be spared. Or a member that has not succeeded holds the final step of a batch.
+	// be spared. Or a member that has not succeeded holds the final step of a batch, or the batch's
+	// submitter has stopped before it stored that step.
 	ReasonJobHeldBack = "JobHeldBack"
 	// ReasonJobTimesOut: a job has passed its handler's timeout twice in a row.
 	ReasonJobTimesOut = "JobTimesOut"

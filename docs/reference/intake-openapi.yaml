@@ -1501,6 +1501,7 @@ components:
               anyOf: [{$ref: '#/components/schemas/State'}, {enum: [missing, waiting, held, unknown]}]
             heldBy: {type: string, description: 'The first member that has not succeeded. Only for its owner and for the verb browse.'}
             heldByState: {enum: [dead-lettered, dropped, cancelled, unknown]}
+            releasedWithout: {type: integer, minimum: 1, description: 'How many members had not succeeded when a person released the step.'}
     BatchResult:
       type: object
       required: [position, id, state]

@@ -85,6 +85,8 @@ type Batch struct {
 	Closed bool   `json:"closed,omitzero"`
 	// Step is the final step, whose state is copied only when it has ended. A batch with one takes no new members.
 	Step Member `json:"step,omitzero"`
+	// ReleasedWithout counts the members that had not succeeded when a person released the step.
+	ReleasedWithout int64 `json:"releasedWithout,omitzero"`
 	// StepFollows is set if the members have announced a final step.
 	StepFollows bool `json:"stepFollows,omitzero"`
 	// Listed, unless nil, is how many members the submitter of the final step has sent.

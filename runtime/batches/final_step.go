@@ -129,6 +129,7 @@ func (t *Tracker) Seal(ctx context.Context, id string, s Submission, step Job) e
 func (x *transaction) seal(b *Batch, step Job) {
 	if step.StoreSeq > b.Step.Sequence {
 		b.Step = Member{ID: step.MessageID, Sequence: step.StoreSeq, State: queue.StatusStored, Corrected: b.sealed()}
+		b.ReleasedWithout = 0
 		b.Closed = !b.Reclose
 		x.link(b)
 	}

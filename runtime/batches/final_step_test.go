@@ -264,3 +264,53 @@ func TestACancelledBatchRefusesItsFinalStep(t *testing.T) {
 		}
 	})
 }
+
+func TestABatchWithoutItsStepIsReportedUntilItIsResumedOrCancelled(t *testing.T) {
+	for name, resolve := range map[string]func(*flow){
+		"the step is stored": (*flow).submitStep,
+		"more members come":  func(f *flow) { _, err := f.fanOut("b"); f.must(err) },
+		"it is cancelled":    func(f *flow) { f.must(f.StopSubmitters(f.t.Context(), may)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFlow(t, func(f *flow) {
+				expect := func(when, want string) {
+					if got, _ := f.IncompleteBatch(); got != want {
+						f.t.Errorf("%s, the incomplete batch is %q, want %q", when, got, want)
+					}
+				}
+				_, err := f.fanOut("a")
+				f.must(err)
+				f.move(queue.StatusConfirmed, "a")
+				f.pass(time.Second)
+				expect("at first", "")
+				f.pass(2 * time.Minute)
+				expect("after two minutes", may)
+				f.unnoticed(func() {})
+				f.pass(time.Second)
+				expect("after a restart", may)
+				resolve(f)
+				f.pass(time.Second)
+				expect("in the end", "")
+			})
+		})
+	}
+}
+
+func TestABatchRemembersThatItsStepWasReleasedEarly(t *testing.T) {
+	for member, want := range map[string]int64{queue.StatusDeadLettered: 1, queue.StatusConfirmed: 0} {
+		withFlow(t, func(f *flow) {
+			f.submit("may", false, "a", "b")
+			f.submitStep()
+			f.move(queue.StatusConfirmed, "a")
+			f.move(member, "b")
+			f.must(f.runNow(f.t.Context(), f.ref(mayStep), ""))
+			f.move(queue.StatusConfirmed, mayStep)
+			f.pass(time.Second)
+			f.move(queue.StatusConfirmed, "b")
+			f.pass(time.Second)
+			if b := f.get(may); b.ReleasedWithout != want || b.Counts.Confirmed != 2 {
+				f.t.Errorf("after a member was %s: released without %d, and %d succeeded; want %d and 2", member, b.ReleasedWithout, b.Counts.Confirmed, want)
+			}
+		})
+	}
+}

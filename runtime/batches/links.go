@@ -48,6 +48,7 @@ func (x *transaction) noteLinks() {
 	for key, value := range x.written {
 		if id, isLink := strings.CutPrefix(key, firstLinkKey); isLink && value == nil {
 			delete(x.links, id)
+			delete(x.incomplete, id)
 		}
 	}
 	for _, b := range x.batches {
@@ -60,7 +61,7 @@ func (x *transaction) noteLinks() {
 		}
 		_, linked := x.links[id]
 		_, held := x.heldSteps[id]
-		if linked && (b.Counts.Stored == 0 || held) {
+		if linked && (b.Counts.Stored == 0 || held || x.incomplete[id]) {
 			x.checkStepLocked(id)
 		}
 	}

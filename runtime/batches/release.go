@@ -61,6 +61,25 @@ func (t *Tracker) HeldStepOf(jobID string) (HeldStep, bool) {
 	return step, held
 }
 
+// IncompleteBatch returns the id of a batch whose submitter has stopped before the final step, and how many such batches there are.
+func (t *Tracker) IncompleteBatch() (id string, count int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.incomplete) == 0 {
+		return "", 0
+	}
+	return slices.Min(slices.Collect(maps.Keys(t.incomplete))), len(t.incomplete)
+}
+
+func (t *Tracker) setIncomplete(id string, incomplete bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.incomplete, id)
+	if _, linked := t.links[id]; linked && incomplete {
+		t.incomplete[id] = true
+	}
+}
+
 // checkStep has the final step of a batch checked in the background.
 func (t *Tracker) checkStep(id string) {
 	t.mu.Lock()
@@ -151,10 +170,15 @@ func (t *Tracker) releaseStep(ctx context.Context, id string) (*HeldStep, error)
 		record = b.Step
 	}
 	step := x.readStep(id, record)
-	switch {
-	case x.err != nil:
+	if x.err != nil {
 		return nil, x.err
+	}
+	t.setIncomplete(id, b != nil && b.LacksStep(x.now))
+	switch {
 	case !step.Waiting:
+		if err := t.noteEarlyRelease(ctx, b, step); err != nil {
+			return nil, err
+		}
 		if canRun(step.State) || x.expectsStep(b) {
 			return nil, nil
 		}
@@ -170,6 +194,24 @@ func (t *Tracker) releaseStep(ctx context.Context, id string) (*HeldStep, error)
 		return nil, t.options.RunNow(ctx, step.JobRef, "")
 	}
 	return nil, nil
+}
+
+// noteEarlyRelease records how many members a released step has started without. They may succeed later,
+// and the batch would then look as if the step had seen them.
+func (t *Tracker) noteEarlyRelease(ctx context.Context, seen *Batch, step Step) error {
+	released := seen.sealed() && step.StoreSeq == seen.Step.Sequence && step.State != queue.StatusCancelled
+	if !released || seen.ReleasedWithout > 0 || seen.Counts.Confirmed == seen.Size {
+		return nil
+	}
+	err := t.edit(ctx, seen.ID(), func(b *Batch) {
+		if b.Step.Sequence == step.StoreSeq {
+			b.ReleasedWithout = seen.Size - seen.Counts.Confirmed
+		}
+	})
+	if errors.Is(err, queue.ErrFull) { // the step must still be unlinked
+		return nil
+	}
+	return err
 }
 
 // expectsStep reports whether a batch, which can be nil, was linked for a step that may yet be stored.

@@ -84,6 +84,8 @@ type Tracker struct {
 	// stepsToCheck and heldSteps have final steps by the ids of their batches.
 	stepsToCheck map[string]bool
 	heldSteps    map[string]HeldStep
+	// incomplete has the ids of the linked batches that lack their step.
+	incomplete map[string]bool
 	// resolving is set while abandoned intents are left, unless the last step has failed.
 	resolving bool
 	// writing is set while changes are on their way to the queue.
@@ -105,6 +107,7 @@ func New(options Options) *Tracker {
 		intents: map[string]*Intent{}, held: map[int64]time.Time{}, links: map[string]time.Time{},
 		changed: make(chan struct{}, 1), checkDue: make(chan struct{}, 1), stopped: make(chan struct{}),
 		stepsDue: make(chan struct{}, 1), stepsToCheck: map[string]bool{}, heldSteps: map[string]HeldStep{},
+		incomplete: map[string]bool{},
 	}
 }
 

@@ -28,6 +28,9 @@ type ProducerStats struct {
 	// HeldSteps counts the final steps that wait for a person, and HeldStep is the oldest.
 	HeldSteps int
 	HeldStep  batches.HeldStep
+	// IncompleteBatches counts the batches whose submitter has stopped before the final step, and IncompleteBatch is one of them.
+	IncompleteBatches int
+	IncompleteBatch   string
 	// BatchesLag says that earlier writes may yet release a final step.
 	BatchesLag bool
 	// Intake says whether new jobs are taken and stored jobs are dispatched.
@@ -88,6 +91,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	if len(unnamed) > 0 && (stats.QueueAvailable || stats.QueueFull) {
 		p.nameKeys(ctx, unnamed, &stats.TroubledKeys)
 	}
+	stats.IncompleteBatch, stats.IncompleteBatches = p.queue.batches.IncompleteBatch()
 	stats.Refused = p.refused.Counts()
 	_, stats.Results = p.results.get()
 	stats.EvictedResults = p.results.recentlyEvicted()

@@ -61,6 +61,8 @@ type FinalStep struct {
 	// They are empty unless a member holds the step and the caller may know the batch's jobs.
 	HeldBy      string `json:"heldBy,omitempty"`
 	HeldByState string `json:"heldByState,omitempty"`
+	// ReleasedWithout counts the members that had not succeeded when a person released the step.
+	ReleasedWithout int64 `json:"releasedWithout,omitzero"`
 }
 
 // Unfinished reports whether the step waits or runs, so that cancelling its batch cancels it.

@@ -32,13 +32,12 @@ func CanonicalState(state string) string {
 
 // LostResultsAdvice says how to get lost results. The rows need new ids, because a job that has
 // succeeded is neither repeated nor replaced.
-const LostResultsAdvice = "The output of `workpulling batches results` names the jobs whose result is lost, and why. Raise that limit in the " +
-	"flow's spec.results (maxResultBytes, maxBytes or retentionSeconds). Then submit those rows with a new --batch-id, so that they run again. " +
-	"Leave out the rows that were erased."
+const LostResultsAdvice = "Raise that limit in the flow's spec.results (maxResultBytes, maxBytes or retentionSeconds). " +
+	"Then submit those rows with a new --batch-id, so that they run again. Leave out the rows that were erased."
 
 // LostResultsOfStepAdvice is LostResultsAdvice for a batch with a final step, which takes no other jobs.
-const LostResultsOfStepAdvice = "The output of `workpulling batches results` names the jobs whose result is lost, and why. A final step that reads the results " +
-	"fails without them. Correct what those jobs return, or raise the limits in the flow's spec.results. Then cancel the batch, and submit it again."
+const LostResultsOfStepAdvice = "A final step that reads the results fails without them. " +
+	"Correct what those jobs return, or raise the limits in the flow's spec.results. Then cancel the batch, and submit it again."
 
 // CorrectionAdvice says how to replace one member of a fan-out.
 const CorrectionAdvice = "To correct a job, submit it from an SDK with its full id and the option replace, or use Edit and submit again on a dead letter's page in the console."

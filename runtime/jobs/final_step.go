@@ -124,7 +124,7 @@ func (s Service) cancelFinalStep(ctx context.Context, batchID, audit string) (en
 // describeFinalStep adds a batch's final step to its view. If the queue cannot be read, the step counts as unfinished.
 func (s Service) describeFinalStep(ctx context.Context, b *batches.Batch, view *jobjson.Batch) {
 	step, err := s.Producer.Batches().Step(ctx, b)
-	view.FinalStep = jobjson.FinalStep{ID: b.Step.ID, State: step.State}
+	view.FinalStep = jobjson.FinalStep{ID: b.Step.ID, State: step.State, ReleasedWithout: b.ReleasedWithout}
 	switch {
 	case err != nil:
 		view.FinalStep.State = jobjson.StepWaiting

@@ -63,6 +63,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		FailingJobType: s.FailingJobFailure.Type, FailingJobReason: protocol.WithoutResponse(s.FailingJobFailure.Reason),
 		LastAttemptJob: s.LastAttemptJob, LastAttemptWorker: s.LastAttemptWorker, HistoryLoss: int64(s.HistoryLoss),
 		HeldSteps: int64(s.HeldSteps), ResultsAtRisk: s.ResultsAtRisk, WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
+		IncompleteBatch: s.IncompleteBatch, IncompleteBatches: int64(s.IncompleteBatches),
 		Jobs: &protocolv1.JobCounts{
 			Scheduled: int64(s.Jobs.Scheduled), Blocked: int64(s.Jobs.Blocked), Runnable: int64(s.Jobs.Runnable), Running: int64(s.Jobs.Running),
 			WantedSlots: int64(s.WantedSlots), Outage: s.Outage, BlockedKeys: int64(s.BlockedKeys),

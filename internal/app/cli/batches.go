@@ -82,7 +82,7 @@ func listBatches(all []client.Batch) table {
 
 func stepState(step client.FinalStep) string {
 	if step.HeldBy == "" {
-		return jobjson.Word(step.State)
+		return jobjson.Word(step.State) + unlessZero(", released without %d of the results", step.ReleasedWithout)
 	}
 	return fmt.Sprintf("%s by %s (%s)", step.State, step.HeldBy, jobjson.Word(step.HeldByState))
 }
@@ -144,7 +144,8 @@ func batchStatusCommand(target *targetFlags) *cobra.Command {
 			if batch.FinalStep.ID != "" {
 				advice = jobjson.LostResultsOfStepAdvice
 			}
-			fmt.Fprintln(cmd.ErrOrStderr(), target.hint(cmd, advice))
+			list := fmt.Sprintf("The output of `workpulling batches results %s %s` names the jobs whose result is lost, and why. ", cmd.Flags().Arg(0), quoteIfNeeded(batch.ID))
+			fmt.Fprintln(cmd.ErrOrStderr(), target.hint(cmd, list+advice))
 		}
 		if out.format == "" && !*wait {
 			watch.explainOpen()
@@ -302,6 +303,9 @@ func retryBatchCommand(target *targetFlags) *cobra.Command {
 				advice = jobjson.CorrectionAdvice
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "The payloads of %s that were cancelled or dropped are gone. %s\n", plural(gone, "job"), advice)
+		}
+		if n > 0 && batch.FinalStep.ReleasedWithout > 0 {
+			fmt.Fprintln(cmd.ErrOrStderr(), "The final step was already released, and does not run again for these jobs. To include their results, submit the batch again.")
 		}
 		return errors.Join(err, out.printOr(cmd.OutOrStdout(), batchRetry{n}, fmt.Sprintf("Redrove %s.\n", plural(n, "dead letter"))))
 	})

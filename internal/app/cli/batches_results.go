@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/spreadsheet"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -65,7 +66,7 @@ if a job has not finished or its result is gone.`,
 			case page.Next != 0:
 				continue
 			case !*wait, watch.batch.State == batches.StateComplete && after >= watch.batch.Total:
-				return p.finish()
+				return p.finish(batch)
 			}
 			watch.warn()
 			if err := watch.next(cmd.Context()); err != nil {
@@ -148,12 +149,14 @@ func (p *resultPrinter) print(result client.BatchResult) {
 	}
 }
 
-func (p *resultPrinter) finish() error {
+func (p *resultPrinter) finish(batch client.Batch) error {
 	switch {
 	case p.unfinished > 0:
 		return fmt.Errorf("the results are incomplete: %d unfinished%s; add --wait to wait for them", p.unfinished, unlessZero(", and %d did not succeed", p.failed))
 	case p.failed > 0:
 		return fmt.Errorf("%w: %d did not%s", errJobsFailed, p.failed, unlessZero(", and %d more have no result", p.unread))
+	case p.unread > 0 && batch.FinalStep.ID != "":
+		return fmt.Errorf("%s could not be read. %s", plural(p.unread, "result"), jobjson.LostResultsOfStepAdvice)
 	case p.unread > 0:
 		return fmt.Errorf("%s could not be read. %s", plural(p.unread, "result"), lostResultAdvice(randomBatchID()))
 	}

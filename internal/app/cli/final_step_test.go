@@ -47,7 +47,7 @@ func TestHeldStepsAreShownReleasedAndCancelled(t *testing.T) {
 	s.prints("jobs retry jobs --state held --dry-run", 0, `Would release 1 final step\. .*without the results`)
 	s.prints("jobs retry jobs --state held", exitUsage, `without the results.*\(now 1\)\? Add --yes`)
 	s.prints("jobs retry jobs --state held --yes", 0, `^Released 1 final step\.\n$`)
-	s.until("batches list jobs", `(?s)july +complete [^\n]* cancelled\n.*june +complete [^\n]* succeeded\n.*later [^\n]* waiting\n`)
+	s.until("batches list jobs", `(?s)july +complete [^\n]* cancelled\n.*june +complete [^\n]* succeeded, released without 1 of the results\n.*later [^\n]* waiting\n`)
 }
 
 func TestACancellationSaysWhatBecomesOfTheFinalStep(t *testing.T) {

@@ -40,3 +40,19 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonJobHeldBack, fmt.Sprintf("the final step %q %s", step, cause), remedy).about(Subject{Job: step}).listing(state)
 }
+
+// incompleteBatch says that a batch will not get its final step unless its submission is repeated.
+func (f Flow) incompleteBatch(s *protocolv1.FlowStats) Problem {
+	batch := s.GetIncompleteBatch()
+	if batch == "" {
+		return Problem{}
+	}
+	cause := fmt.Sprintf("the submitter of batch %q has stopped before it stored the final step, so that step does not run", batch)
+	remedy := "if a job submits the batch, let it be retried or redrive it; otherwise repeat the call with the batch's name as resume; to give up, run " +
+		f.Command("workpulling batches cancel "+f.Name+" "+argument(batch, "BATCH"))
+	if others := s.GetIncompleteBatches() - 1; others > 0 {
+		cause += ", and " + Count(others, "other batch is", "other batches are") + " incomplete too"
+		remedy += "; list them all with " + f.Command("workpulling batches list "+f.Name)
+	}
+	return Warning(v1alpha1.ReasonJobHeldBack, cause, remedy)
+}

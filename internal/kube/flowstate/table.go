@@ -46,6 +46,7 @@ var table = []row{
 	{reasons: []string{v1alpha1.ReasonKeysFull}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.fullKeys},
 	{reasons: []string{v1alpha1.ReasonLastAttemptKept}, condition: v1alpha1.ConditionDeliveryStalled, find: anyFlow(lastAttempt)},
 	{reasons: []string{v1alpha1.ReasonJobHeldBack}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.HeldStep},
+	{reasons: []string{v1alpha1.ReasonJobHeldBack}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.incompleteBatch},
 	{reasons: []string{v1alpha1.ReasonJobHeldBack}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.waitingSuspect},
 	{reasons: []string{v1alpha1.ReasonJobFailing}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.failingJob},
 	{reasons: []string{v1alpha1.ReasonScheduleInvalid}, condition: v1alpha1.ConditionDeliveryStalled, find: anyFlow(invalidSchedule)},

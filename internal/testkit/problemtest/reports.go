@@ -44,6 +44,7 @@ func TroubledReports() (reports []TroubledReport) {
 		{"KeysFull/k4", &stats{Jobs: &counts{FullKeys: 1}, TroubledKeys: &keys{Full: "/k4"}}},
 		{"LastAttemptKept/j2/w5", &stats{LastAttemptJob: "/j2", LastAttemptWorker: "/w5"}},
 		{"JobHeldBack|then|ann|may", &stats{HeldStep: &protocolv1.HeldStep{Batch: "ann|may", DeadLetter: "/j9"}}},
+		{"JobHeldBack", &stats{IncompleteBatch: "ann|may", IncompleteBatches: 2}},
 		{"JobHeldBack/j3", &stats{WaitingSuspect: "/j3"}},
 		{"JobFailing/j4", &stats{FailingJob: "/j4", FailingJobType: "send", FailingJobReason: "500"}},
 		{"ScheduleInvalid", &stats{ScheduleProblems: []*protocolv1.ScheduleProblem{{Name: "a", Invalid: "no date"}}}},

@@ -4040,8 +4040,11 @@ type FlowStats struct {
 	HeldSteps int64 `protobuf:"varint,112,opt,name=held_steps,json=heldSteps,proto3" json:"held_steps,omitempty"`
 	// results_at_risk is the id of a batch whose final step needs its results, while the results are near maxBytes.
 	ResultsAtRisk string `protobuf:"bytes,113,opt,name=results_at_risk,json=resultsAtRisk,proto3" json:"results_at_risk,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// incomplete_batch is the id of a batch whose submitter has stopped before the final step. incomplete_batches counts all of them.
+	IncompleteBatch   string `protobuf:"bytes,115,opt,name=incomplete_batch,json=incompleteBatch,proto3" json:"incomplete_batch,omitempty"`
+	IncompleteBatches int64  `protobuf:"varint,116,opt,name=incomplete_batches,json=incompleteBatches,proto3" json:"incomplete_batches,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4646,6 +4649,20 @@ func (x *FlowStats) GetResultsAtRisk() string {
 		return x.ResultsAtRisk
 	}
 	return ""
+}
+
+func (x *FlowStats) GetIncompleteBatch() string {
+	if x != nil {
+		return x.IncompleteBatch
+	}
+	return ""
+}
+
+func (x *FlowStats) GetIncompleteBatches() int64 {
+	if x != nil {
+		return x.IncompleteBatches
+	}
+	return 0
 }
 
 // HeldStep is the final step of a batch. If it has only a batch, that is gone.
@@ -6997,7 +7014,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xd3\x1c\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xad\x1d\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7089,7 +7106,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\theld_step\x18o \x01(\v2\x18.workpulling.v1.HeldStepR\bheldStep\x12\x1d\n" +
 	"\n" +
 	"held_steps\x18p \x01(\x03R\theldSteps\x12&\n" +
-	"\x0fresults_at_risk\x18q \x01(\tR\rresultsAtRisk\x1aY\n" +
+	"\x0fresults_at_risk\x18q \x01(\tR\rresultsAtRisk\x12)\n" +
+	"\x10incomplete_batch\x18s \x01(\tR\x0fincompleteBatch\x12-\n" +
+	"\x12incomplete_batches\x18t \x01(\x03R\x11incompleteBatches\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xaf\x01\n" +

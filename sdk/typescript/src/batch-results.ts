@@ -6,7 +6,7 @@ import { outcomeOf, type Page, PAGE_JOBS } from "./map.js";
 
 type Item = Page["items"][number];
 
-const LOST_RESULT_ADVICE = "check what the task returns and the flow's spec.results, and then submit the batch again";
+const LOST_RESULT_ADVICE = "correct the task or spec.results, and submit the batch again";
 
 /** Reads a batch's results page by page, and checks that no member is left out. */
 export async function* batchItems(flow: Flow, batch: string, signal?: AbortSignal): AsyncGenerator<Item, void> {

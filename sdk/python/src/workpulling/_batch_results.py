@@ -7,7 +7,7 @@ from ._errors import ResultUnavailable
 from ._operations import Flow, outcome_of
 from ._task_codec import TaskCodec
 
-_LOST_RESULT_ADVICE = "check what the task returns and the flow's spec.results, and then submit the batch again"
+_LOST_RESULT_ADVICE = "correct the task or spec.results, and submit the batch again"
 
 
 class BatchReader:
