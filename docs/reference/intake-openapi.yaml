@@ -1497,7 +1497,7 @@ components:
             state:
               description: >-
                 `waiting` until the step is released, or `held` if that needs a person. Afterwards it is the state of the job.
-                `missing`, without an id, means that the submitter has stopped before it stored the step.
+                `missing`, without an id, means that the submitter has stopped before it stored the step. Cancelling that batch makes it `cancelled`.
               anyOf: [{$ref: '#/components/schemas/State'}, {enum: [missing, waiting, held, unknown]}]
             heldBy: {type: string, description: 'The first member that has not succeeded. Only for its owner and for the verb browse.'}
             heldByState: {enum: [dead-lettered, dropped, cancelled, unknown]}

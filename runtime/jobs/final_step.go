@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/workpulling/workpulling/runtime/batches"
@@ -143,7 +144,9 @@ func (s Service) describeFinalStep(ctx context.Context, b *batches.Batch, view *
 	case b.LacksStep(s.Producer.Batches().Now()):
 		view.FinalStep.State = jobjson.StepMissing
 		view.Blocked = "The submitter has stopped before it stored the final step, and members may be missing too. " +
-			"If that is a job, let it be retried, or redrive it. Otherwise repeat the call with the batch's name as resume. To give up, cancel the batch."
+			"If that is a job, let it be retried, or redrive it. Otherwise repeat the call with " + strconv.Quote(b.Name) + " as resume. To give up, cancel the batch."
+	case b.StepFollows && b.Step.ID == "" && b.Cancellations > 0:
+		view.FinalStep.State = queue.StatusCancelled
 	}
 }
 

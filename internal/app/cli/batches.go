@@ -272,7 +272,11 @@ func cancelBatchCommand(target *targetFlags) *cobra.Command {
 		if err != nil && report.Cancellation == (client.Cancellation{}) {
 			return err
 		}
-		return errors.Join(err, out.printOr(cmd.OutOrStdout(), report, report.String()))
+		text := report.String()
+		if err == nil && !*dryRun && batch.FinalStep.State == jobjson.StepMissing {
+			text += "Cancelled the incomplete batch. Its final step will not run.\n"
+		}
+		return errors.Join(err, out.printOr(cmd.OutOrStdout(), report, text))
 	})
 }
 

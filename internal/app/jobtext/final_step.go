@@ -36,5 +36,5 @@ func InProgress(b client.Batch) bool {
 // Succeeded reports whether every member of a batch has succeeded, and its final step if it has one.
 func Succeeded(b client.Batch) bool {
 	stepSucceeded := b.FinalStep.State == "" || b.FinalStep.State == queue.StatusConfirmed
-	return b.Counts.Confirmed == b.Total && stepSucceeded
+	return b.Counts.Confirmed == b.Total && stepSucceeded && b.FinalStep.ReleasedWithout == 0
 }

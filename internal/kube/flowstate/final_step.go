@@ -2,6 +2,7 @@ package flowstate
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -48,7 +49,8 @@ func (f Flow) incompleteBatch(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	cause := fmt.Sprintf("the submitter of batch %q has stopped before it stored the final step, so that step does not run", batch)
-	remedy := "if a job submits the batch, let it be retried or redrive it; otherwise repeat the call with the batch's name as resume; to give up, run " +
+	_, name, _ := strings.Cut(batch, "|")
+	remedy := fmt.Sprintf("if a job submits the batch, let it be retried or redrive it; otherwise repeat the call with %q as resume; to give up, run ", name) +
 		f.Command("workpulling batches cancel "+f.Name+" "+argument(batch, "BATCH"))
 	if others := s.GetIncompleteBatches() - 1; others > 0 {
 		cause += ", and " + Count(others, "other batch is", "other batches are") + " incomplete too"

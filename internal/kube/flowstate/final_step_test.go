@@ -1,6 +1,7 @@
 package flowstate
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -14,5 +15,14 @@ func TestResultsThatAFinalStepNeedsAreReportedBeforeTheyGo(t *testing.T) {
 		"raise that limit, or let that step end; see what it waits for with `workpulling batches status shop 'ann|may'`"
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestAnIncompleteBatchIsResumedByItsName(t *testing.T) {
+	got := Flow{Name: "shop"}.incompleteBatch(&protocolv1.FlowStats{IncompleteBatch: "ann|may", IncompleteBatches: 1}).Message()
+	for _, want := range []string{`with "may" as resume`, "`workpulling batches cancel shop 'ann|may'`"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
 	}
 }
