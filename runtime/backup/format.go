@@ -133,6 +133,7 @@ func (c *Counts) Track(s queue.Snapshot) queue.Snapshot {
 
 func (c *Counts) add(r *queue.Record) {
 	switch {
+	case r.Forgotten: // it counts as a result
 	case r.Settled():
 		c.RememberedIDs++
 	case r.Status == queue.StatusStored:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -31,6 +32,12 @@ type jobLine struct {
 	CancelRequested bool            `json:"cancelRequested,omitzero"`
 	Checkpoint      []byte          `json:"checkpoint,omitempty"`
 	History         []attemptMember `json:"history,omitempty"`
+
+	Type      string    `json:"type,omitzero"`
+	Worker    string    `json:"worker,omitzero"`
+	StartedAt time.Time `json:"startedAt,omitzero"`
+	EndedAt   time.Time `json:"endedAt,omitzero"`
+	Forgotten bool      `json:"forgotten,omitzero"`
 }
 
 func newJobLine(r *queue.Record) *jobLine {
@@ -41,11 +48,13 @@ func newJobLine(r *queue.Record) *jobLine {
 		Submitter: r.Submitter, NotBefore: r.Schedule.NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
 		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, Place: r.Schedule.Place,
 		CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
+		Type: r.Type, Worker: r.Worker, StartedAt: r.StartedAt.UTC(), EndedAt: r.EndedAt.UTC(), Forgotten: r.Forgotten,
 	}
 	for _, a := range r.History {
 		j.History = append(j.History, attemptMember{
 			Number: a.Number, StartedAt: a.StartedAt.UTC(), Nanoseconds: int64(a.Duration), Worker: a.Worker,
 			Outcome: outcome(a.Outcome), Reason: a.Reason, outputMembers: outputMembers(a.Output),
+			Log: partMember(a.Log), Input: partMember(a.Input),
 		})
 	}
 	return j
@@ -61,11 +70,16 @@ func (j *jobLine) record() (queue.Record, error) {
 		Digest: queue.Digest(j.Digest), Headers: j.Headers, Payload: j.Payload,
 		Schedule:  protocol.Schedule{NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key, Place: j.Place},
 		Submitter: j.Submitter, CancelRequested: j.CancelRequested, Checkpoint: j.Checkpoint,
+		Type: j.Type, Worker: j.Worker, StartedAt: j.StartedAt, EndedAt: j.EndedAt, Forgotten: j.Forgotten,
 	}
 	for _, a := range j.History {
+		answer, parts := history.Split(history.Output(a.outputMembers))
+		if !parts.Log.Exists() && !parts.Input.Exists() {
+			parts = history.Parts{Log: history.Part(a.Log), Input: history.Part(a.Input)}
+		}
 		r.History = append(r.History, queue.Attempt{
 			Number: a.Number, StartedAt: a.StartedAt, Duration: time.Duration(a.Nanoseconds), Worker: a.Worker,
-			Outcome: protocol.Outcome(a.Outcome), Reason: a.Reason, Output: protocol.Output(a.outputMembers),
+			Outcome: protocol.Outcome(a.Outcome), Reason: a.Reason, Output: protocol.Output(answer), Parts: parts,
 		})
 	}
 	return r, nil
@@ -79,6 +93,14 @@ type attemptMember struct {
 	Outcome     outcome   `json:"outcome,omitzero"`
 	Reason      string    `json:"reason,omitzero"`
 	outputMembers
+	Log   partMember `json:"log,omitzero"`
+	Input partMember `json:"input,omitzero"`
+}
+
+type partMember struct {
+	Data []byte       `json:"data,omitempty"`
+	Size int64        `json:"size,omitzero"`
+	Loss history.Loss `json:"loss,omitzero"`
 }
 
 type outputMembers struct {
@@ -118,19 +140,21 @@ type callbackLine struct {
 	Attempts int       `json:"attempts,omitzero"`
 	Reason   string    `json:"reason,omitzero"`
 	Key      string    `json:"key,omitzero"`
+	Type     string    `json:"type,omitzero"`
 	At       time.Time `json:"at"`
 }
 
 func newCallbackLine(c *queue.Callback) *callbackLine {
 	return &callbackLine{
-		Number: c.Number, Sequence: c.StoreSeq, ID: c.MessageID, State: c.Status, Attempts: c.Attempts, Reason: c.Reason, Key: c.Key, At: c.At.UTC(),
+		Number: c.Number, Sequence: c.StoreSeq, ID: c.MessageID, State: c.Status, Attempts: c.Attempts, Reason: c.Reason, Key: c.Key,
+		Type: c.Type, At: c.At.UTC(),
 	}
 }
 
 func (l *callbackLine) callback() queue.Callback {
 	return queue.Callback{
 		Number: l.Number, MessageID: l.ID, StoreSeq: l.Sequence,
-		Status: l.State, Attempts: l.Attempts, Reason: l.Reason, Key: l.Key, At: l.At,
+		Status: l.State, Attempts: l.Attempts, Reason: l.Reason, Key: l.Key, Type: l.Type, At: l.At,
 	}
 }
 

@@ -230,26 +230,24 @@ func TestResultsAreNeededFromTheFirstMemberUntilTheStepHasEnded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFlow(t, func(f *flow) {
-				expect := func(age time.Duration, needed map[string]bool) {
+				expect := func(needed map[string]string) {
 					f.t.Helper()
-					gotAge, err := f.NeededAge(f.t.Context())
-					f.must(err)
 					got, err := f.Needed(f.t.Context(), []string{"a", "other"})
 					f.must(err)
-					if diff := cmp.Diff(age, gotAge) + cmp.Diff(needed, got); diff != "" {
+					if diff := cmp.Diff(needed, got); diff != "" {
 						f.t.Errorf("(-want +got)\n%s", diff)
 					}
 				}
 				f.submit("june", false, "other")
-				expect(0, nil)
+				expect(map[string]string{})
 				_, err := f.fanOut("a")
 				f.must(err)
 				f.move(queue.StatusConfirmed, "a", "other")
 				f.unnoticed(func() { f.pass(time.Hour) })
-				expect(time.Hour+joinMargin, map[string]bool{"a": true, "other": false})
+				expect(map[string]string{"a": may})
 				end(f)
 				f.pass(2 * sweepEvery)
-				expect(0, nil)
+				expect(map[string]string{})
 			})
 		})
 	}

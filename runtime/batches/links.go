@@ -10,9 +10,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/waits"
 )
 
-// joinMargin covers the results of members that have ended before their request created the batch.
-const joinMargin = 10 * time.Minute
-
 // link marks a batch whose final step is to come, or has not ended. Such a batch stays, with its results.
 func (x *transaction) link(b *Batch) {
 	b.UpdatedAt = x.now
@@ -80,38 +77,42 @@ func (t *Tracker) OldestLink() (id string, createdAt time.Time) {
 	return id, createdAt
 }
 
-// NeededAge returns how old a result that a final step needs can be, or 0 if no step needs any.
-func (t *Tracker) NeededAge(ctx context.Context) (time.Duration, error) {
-	if !t.loaded() {
-		err := t.Flush(ctx) // which loads the links even if it cannot write
-		if !t.loaded() {
-			return 0, errors.Join(errNotLoaded, err)
-		}
-	}
-	// The intents are read first, because one that ends meanwhile leaves a link.
-	joining := t.selectIntents(func(in *Intent) bool { return in.submission.StepFollows })
-	if id, createdAt := t.OldestLink(); id != "" {
-		return t.options.Clock.Since(createdAt) + joinMargin, nil
-	}
-	if len(joining) > 0 {
-		return joinMargin, nil
-	}
-	return 0, nil
+// Linked reports whether the batch with an id has a final step that is to come, or has not ended.
+func (t *Tracker) Linked(id string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, linked := t.links[id]
+	return linked
 }
 
-// Needed says of which jobs a final step needs the results.
-func (t *Tracker) Needed(ctx context.Context, ids []string) (map[string]bool, error) {
+// Needed returns, for each of the jobs whose result a final step needs, the id of its batch.
+func (t *Tracker) Needed(ctx context.Context, ids []string) (map[string]string, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	if age, err := t.NeededAge(ctx); err != nil || age == 0 {
-		return nil, err
+	if !t.loaded() {
+		err := t.Flush(ctx) // which loads the links even if it cannot write
+		if !t.loaded() {
+			return nil, errors.Join(errNotLoaded, err)
+		}
 	}
-	x, needed := t.begin(ctx), map[string]bool{}
+	// A member can end before its request has added it to the batch. The intents are read first, because
+	// one that ends meanwhile leaves a link.
+	needed := map[string]string{}
+	for _, in := range t.selectIntents(func(in *Intent) bool { return in.submission.StepFollows }) {
+		for _, job := range in.submission.Jobs {
+			needed[job.MessageID] = ID(in.submission.Owner, in.submission.Name)
+		}
+	}
+	if id, _ := t.OldestLink(); id == "" {
+		return needed, nil
+	}
+	x := t.begin(ctx)
 	x.prefetchJobs(ids)
 	for _, id := range ids {
-		m := x.locate(id)
-		needed[id] = m.Member != nil && x.get(linkKey(m.batch.ID())) != nil
+		if m := x.locate(id); m.Member != nil && x.get(linkKey(m.batch.ID())) != nil {
+			needed[id] = m.batch.ID()
+		}
 	}
 	return needed, x.err
 }

@@ -97,27 +97,13 @@ func (x *transaction) findKept(b *Batch) (queue.JobRef, bool) {
 	return queue.JobRef{}, false
 }
 
-// kept says which of some jobs the queue has, or has the result of. An orphan, which it keeps without
-// end, counts for a day.
+// kept says which of some jobs the queue has, forgotten ones included. An orphan, which it keeps
+// without end, counts for a day.
 func (x *transaction) kept(refs []queue.JobRef) map[queue.JobRef]bool {
 	refs = slices.DeleteFunc(slices.Compact(slices.Clone(refs)), func(ref queue.JobRef) bool { return ref.MessageID == "" })
 	kept := map[queue.JobRef]bool{}
 	for _, job := range describeJobs(x, refs, func(ref queue.JobRef) int64 { return ref.StoreSeq }) {
 		kept[job.JobRef] = job.MessageID != "" && (job.Accepted || x.now.Sub(job.StoredAt) < openLifetime)
-	}
-	var ids []string
-	for _, ref := range refs {
-		if !kept[ref] {
-			ids = append(ids, ref.MessageID)
-		}
-	}
-	if len(ids) == 0 || x.err != nil {
-		return kept
-	}
-	results, err := x.options.Queue.ReadResults(x.ctx, ids, queue.WithoutBodies)
-	x.err = err
-	for _, result := range results {
-		kept[result.JobRef] = result.MessageID != ""
 	}
 	return kept
 }

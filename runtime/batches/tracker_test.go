@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -196,8 +197,11 @@ func (f *flow) forget() {
 }
 
 func (f *flow) trimResults() {
-	_, _, err := f.q.TrimResults(f.t.Context(), f.epoch, queue.ResultBounds{}, 1<<20)
+	results, _, err := f.q.ListResults(f.t.Context(), queue.ResultInfo{}, 1<<20)
 	f.must(err)
+	for _, r := range results {
+		f.must(f.q.RemoveResults(f.t.Context(), f.epoch, []queue.JobRef{r.JobRef}, math.MaxInt64))
+	}
 }
 
 func (f *flow) close(id string) {

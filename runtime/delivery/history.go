@@ -51,8 +51,8 @@ func (e *env) historySettings() history.Settings {
 	return e.cfg.History
 }
 
-// withHistory adds a settlement's log and input to the output that is stored with its attempt.
-func (s *settler) withHistory(now Now, j *job, answer protocol.Output, m *protocol.Settlement) protocol.Output {
+// keptParts returns what is stored of a settlement's log and input.
+func (s *settler) keptParts(now Now, j *job, m *protocol.Settlement) history.Parts {
 	wanted := s.cfg.History
 	budget, rate := &s.successAllowance, s.successRate()
 	if m.Outcome != protocol.Confirmed {
@@ -71,7 +71,7 @@ func (s *settler) withHistory(now Now, j *job, answer protocol.Output, m *protoc
 	case !budget.take(now, rate, parts.Bytes(), limit):
 		s.dropHistory(now, &parts, history.OverAllowance)
 	}
-	return protocol.Output(history.Pack(history.Output(answer), parts))
+	return parts
 }
 
 // onFirstTry reports whether m is the job's first failure or first delay. The attempt's number cannot

@@ -25,7 +25,7 @@ func TestHistoryBoundsCostOnlyTheLog(t *testing.T) {
 		tw.finish(id, outcome)
 		w.advance(10 * time.Millisecond)
 		job, _, _ := w.queue.Inspect(t.Context(), id)
-		_, parts := history.Split(history.Output(job.History[0].Output))
+		parts := job.History[0].Parts
 		w.equal(id, []any{job.History[0].Outcome, parts.Log.Loss, len(parts.Log.Data), parts.Input.Exists()},
 			[]any{outcome, loss, bytes, outcome == protocol.Confirmed})
 		w.equal("bytes that the worker holds", tw.cons.sub.outputBytes, 0)
@@ -106,7 +106,7 @@ func TestAttemptsBetweenTheFirstAndTheFinalGetHalfOfTheAllowance(t *testing.T) {
 			job, _, _ := w.queue.Inspect(t.Context(), "j")
 			var got string
 			for _, attempt := range job.History {
-				_, parts := history.Split(history.Output(attempt.Output))
+				parts := attempt.Parts
 				got += map[history.Loss]string{0: "+", history.OverAllowance: "-"}[parts.Log.Loss]
 			}
 			w.equal("kept logs", got, tc.want)
@@ -141,7 +141,7 @@ func TestAnExtendedWindowLimitsOnlyFailuresForAllOfItsTime(t *testing.T) {
 		tw.finish(id, outcome)
 		w.advance(10 * time.Millisecond)
 		job, _, _ := w.queue.Inspect(t.Context(), id)
-		_, parts := history.Split(history.Output(job.History[0].Output))
+		parts := job.History[0].Parts
 		return parts.Log.Loss
 	}
 	w.ctl.settler.successAllowance = allowance{used: 2.2 * allowanceBytes, at: w.now}

@@ -86,7 +86,7 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 		attempt.Output = m.Output.Clip(m.Outcome, 0)
 	}
 	if s.cfg.History.Any() {
-		attempt.Output = s.withHistory(now, j, attempt.Output, &m)
+		attempt.Parts = s.keptParts(now, j, &m)
 	}
 	if endedWithWorker(j, m) && s.causes.deferAttempt(j, p, attempt) {
 		j.hasHistory = true

@@ -18,7 +18,7 @@ var noTask = unique.Make("")
 // taskOfBody returns the task of a job whose payload is in memory.
 func (j *job) taskOfBody() failures.Task {
 	if name := cloudevents.TypeOf(j.Body.Headers); name != "" {
-		return unique.Make(tasks.Clip(name))
+		return unique.Make(cloudevents.Clip(name))
 	}
 	return noTask
 }
@@ -37,7 +37,7 @@ func (in *intake) scheduleOf(m *protocol.Produced) *protocol.Schedule {
 	if !in.cfg.KeyByType || hasKey || !in.hasFeatures {
 		return m.Schedule
 	}
-	key := tasks.Clip(cloudevents.TypeOf(m.Job.Headers))
+	key := cloudevents.Clip(cloudevents.TypeOf(m.Job.Headers))
 	if key == "" || protocol.CheckID("key", key) != nil {
 		return m.Schedule
 	}

@@ -16,7 +16,7 @@ const (
 	// failures do not delay each other.
 	maxUnwrittenHistory = 16 << 20
 	// attemptOverhead is the memory of a queue.Attempt without its texts.
-	attemptOverhead = 128
+	attemptOverhead = 208
 )
 
 // unwritten is what the next write of a job carries besides its counters or its end. Each part stays
@@ -55,7 +55,7 @@ func (j *job) pending() *unwritten {
 func (u *unwritten) size() (bytes, history int) {
 	for i := range u.history {
 		a := &u.history[i]
-		history += attemptOverhead + len(a.Reason) + len(a.Output.ContentType) + len(a.Output.Body)
+		history += attemptOverhead + len(a.Reason) + len(a.Output.ContentType) + len(a.Output.Body) + a.Bytes()
 	}
 	if c := u.checkpoint; c != nil && !c.answered {
 		bytes += len(c.data)

@@ -64,7 +64,6 @@ func (d *deadLetters) resolveOnce(a delivery.ResolveClaims) (event delivery.Clai
 	if len(found) > 0 {
 		batch := queue.Batch{Confirms: found, Results: results, Callbacks: a.Callbacks}
 		err := d.withTimeout(func(ctx context.Context) error {
-			d.queue.tasks.beforeEnd(ctx, found...)
 			_, err := d.queue.applyBatch(ctx, a.Epoch, batch)
 			return err
 		})

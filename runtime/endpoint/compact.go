@@ -14,6 +14,7 @@ const compactLimit = 1000
 // compactor removes the tombstones whose deduplication window has passed.
 type compactor struct {
 	maintenance
+	results     *resultKeeper
 	onRegressed func()
 }
 
@@ -27,7 +28,7 @@ func (c *compactor) run(ctx context.Context) {
 		if epoch == 0 || c.queue.batches.Checking() {
 			continue
 		}
-		if current := c.queue.window.current(); current != window {
+		if current := c.window(); current != window {
 			window = current
 			c.queue.SetDeduplicationWindow(window)
 		}
@@ -43,6 +44,16 @@ func (c *compactor) run(ctx context.Context) {
 		}
 		wait = compactPause(removed, c.clock.Since(began), c.interval)
 	}
+}
+
+// window leaves the jobs whose ids and results end together to the resultKeeper, which removes both at once.
+func (c *compactor) window() time.Duration {
+	window := c.queue.window.current()
+	bounds, _ := c.results.get()
+	if age := c.queue.window.resultAge(bounds.MaxAge); age > 0 && window >= age {
+		return max(window, age+2*c.interval)
+	}
+	return window
 }
 
 // compactPause returns the wait after a round. While expired tombstones remain, compaction gets

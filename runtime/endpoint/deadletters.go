@@ -66,10 +66,7 @@ func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) 
 		return delivery.Dropped{Epoch: epoch, Ref: ref}, d.retryDecision(ref, queue.StatusDropped, func(ctx context.Context) error {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			d.queue.tasks.beforeEnd(ctx, ref)
-			err := d.queue.tasks.write(ctx, epoch, []queue.JobRef{ref}, func(ctx context.Context) error {
-				return d.queue.Drop(ctx, epoch, ref, audit)
-			})
+			err := d.queue.Drop(ctx, epoch, ref, audit)
 			d.queue.batches.Dropped(ref, err)
 			return err
 		})

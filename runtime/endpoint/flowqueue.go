@@ -26,7 +26,6 @@ type flowQueue struct {
 func (q *flowQueue) setLoaded(epoch queue.Epoch) {
 	q.epoch.Store(uint64(epoch))
 	q.batches.CheckAll()
-	q.tasks.summaries.ForgetUnwritten()
 }
 
 func (q *flowQueue) currentEpoch() queue.Epoch { return queue.Epoch(q.epoch.Load()) }
@@ -62,12 +61,8 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobInf
 
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	batch.Accepts = withoutOccurrences(batch.Accepts)
-	ending := q.tasks.beforeWrite(ctx, &batch)
-	var result queue.Result
-	err := q.tasks.write(ctx, epoch, ending, func(ctx context.Context) (err error) {
-		result, err = q.Apply(ctx, epoch, batch)
-		return err
-	})
+	q.tasks.countUntyped(ctx)
+	result, err := q.Apply(ctx, epoch, batch)
 	if err == nil {
 		q.window.add(&batch)
 	}

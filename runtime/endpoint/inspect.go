@@ -38,12 +38,9 @@ func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails
 	if err != nil {
 		return JobDetails{JobDetails: stored}, err
 	}
-	jobs := []JobSummary{{JobInfo: stored.JobInfo}}
-	_ = jq.addTypes(ctx, jobs) // a look-up must not fail for lack of the type
-	job := jobs[0]
-	details := JobDetails{JobDetails: stored, Type: job.Type, StartedAt: job.StartedAt, EndedAt: job.EndedAt}
-	details.JobInfo = job.JobInfo
-	details.Worker = job.Worker
+	jq.queue.tasks.complete(&stored.JobInfo)
+	details := JobDetails{JobDetails: stored}
+	details.Worker = stored.Worker
 	if stored.Status == queue.StatusStored {
 		details.JobProgress, err = jq.progress(ctx, stored.JobRef)
 		jq.describeFinalStep(&details.JobInfo, &details.BlockedBy)
@@ -115,6 +112,10 @@ func (jq *jobQueries) inspectQueue(ctx context.Context, messageID string) (queue
 		return details, queueError("looking up a job", err)
 	}
 	job, err := jq.queue.findJob(ctx, messageID)
+	if err == nil {
+		types, _ := jq.queue.tasks.readTypes(ctx, []queue.JobRef{job.JobRef}) // a look-up must not fail for lack of the type
+		job.Type = types[0]
+	}
 	return queue.JobDetails{JobInfo: job}, err
 }
 
@@ -159,10 +160,6 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 	if err != nil {
 		return JobPage{}, queueError("listing jobs", err)
 	}
-	scanned := make(map[int64]bool, len(infos))
-	for i := range infos {
-		scanned[infos[i].StoreSeq] = true
-	}
 	jobs, err := jq.summarize(ctx, slices.DeleteFunc(infos, q.excludes))
 	if err != nil {
 		return JobPage{}, err
@@ -172,13 +169,10 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 		return page, nil
 	}
 	page.Incomplete, err = jq.results.evictedSince(ctx, q.Since)
-	if err != nil {
-		return JobPage{}, err
-	}
-	return jq.addForgotten(ctx, q, page, scanned)
+	return page, err
 }
 
-// summarize adds what the Controller knows about the stored jobs, and the types.
+// summarize adds what the Controller knows about the stored jobs.
 func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]JobSummary, error) {
 	jobs := make([]JobSummary, len(infos))
 	if err := jq.loop.call(ctx, func() {
@@ -193,7 +187,7 @@ func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]J
 	}); err != nil {
 		return nil, err
 	}
-	return jobs, jq.addTypes(ctx, jobs)
+	return jobs, nil
 }
 
 // listStored lists jobs from the Controller, which alone knows their phases.
@@ -224,9 +218,6 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 	if filter.Tried { // a try can end without a failure, as in a drain
 		page.Jobs = slices.DeleteFunc(page.Jobs, func(job JobSummary) bool { return !job.Retrying() })
 	}
-	if err := jq.addTypes(ctx, page.Jobs); err != nil {
-		return JobPage{}, err
-	}
 	page.Jobs = q.filter(page.Jobs)
 	return page, nil
 }
@@ -251,7 +242,7 @@ func (q JobQuery) matchesKeyAndID(info queue.JobInfo) bool {
 // before its deduplication window starts, but not every queue says when that was.
 func (q JobQuery) excludes(info queue.JobInfo) bool {
 	old := !info.Since.IsZero() && info.Since.Before(q.Since) && info.StoredAt.Before(q.Since)
-	return old || !q.matchesKeyAndID(info)
+	return old || !q.matchesKeyAndID(info) || !cloudevents.Selects(q.Type, info.Type)
 }
 
 // Matches reports whether a job fits the query's Key, IDPrefix, Type and Since.
@@ -266,7 +257,9 @@ func (q JobQuery) filter(jobs []JobSummary) []JobSummary {
 
 func (jq *jobQueries) summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {
 	jq.describeFinalStep(&info, &listed.BlockedBy)
-	return JobSummary{JobInfo: info, Phase: listed.Phase, Wait: listed.Wait, BlockedBy: listed.BlockedBy, Worker: listed.Worker, DelayReason: listed.DelayReason}
+	jq.queue.tasks.complete(&info)
+	info.Worker = cmp.Or(listed.Worker, info.Worker)
+	return JobSummary{JobInfo: info, Phase: listed.Phase, Wait: listed.Wait, BlockedBy: listed.BlockedBy, DelayReason: listed.DelayReason}
 }
 
 // describeFinalStep says what a final step waits for, in place of its delay.

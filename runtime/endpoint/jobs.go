@@ -26,21 +26,15 @@ type JobQuery struct {
 	Since time.Time
 }
 
-// JobSummary is one job of a list.
+// JobSummary is one job of a list. The Worker of an unfinished job is the one that holds it.
 type JobSummary struct {
 	queue.JobInfo
 	// Phase, Wait, BlockedBy and DelayReason are empty unless the job's status is queue.StatusStored.
 	Phase     delivery.JobPhase
 	Wait      waits.Reason
 	BlockedBy string
-	// Worker holds the job, or has finished it.
-	Worker string
 	// DelayReason says why the handler delayed a job that now waits. It is not stored.
 	DelayReason string
-	// Type is the CloudEvents type, or empty for the default. StartedAt is that of the successful attempt.
-	// A finished job has these and its Worker only while its summary is kept.
-	Type               string
-	StartedAt, EndedAt time.Time
 }
 
 // Retrying reports whether the job is unfinished and has failed, even if that used no attempt.
@@ -53,8 +47,8 @@ type JobPage struct {
 	Jobs []JobSummary
 	// Next is the After of the following page, or 0 at the end.
 	Next int64
-	// Incomplete is set if results were evicted from the time that the list covers. Their jobs are
-	// missing, or lack what a summary has.
+	// Incomplete is set if results were evicted from the time that the list covers. Their jobs may
+	// be missing.
 	Incomplete bool
 }
 
@@ -62,9 +56,6 @@ type JobPage struct {
 type JobDetails struct {
 	queue.JobDetails
 	JobProgress
-	// These are as in JobSummary.
-	Type               string
-	StartedAt, EndedAt time.Time
 }
 
 // KeySummary describes the stored jobs of one key.

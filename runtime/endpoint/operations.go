@@ -73,16 +73,10 @@ func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, e
 	return p.queries.inspect(ctx, messageID)
 }
 
-// DescribeForgotten returns the summaries of confirmed jobs that DescribeJobs no longer finds. A job
-// without one has an empty MessageID.
-func (p *Producer) DescribeForgotten(ctx context.Context, refs []queue.JobRef) ([]JobSummary, error) {
-	found, err := p.queue.tasks.summaries.Read(ctx, refs)
-	return mapped(found, forgottenJob), queueError("reading the summaries of jobs", err)
-}
-
-// JobTypes returns the JobSummary.Type of each job, whatever its state.
+// JobTypes returns the queue.Row.Type of each job.
 func (p *Producer) JobTypes(ctx context.Context, refs []queue.JobRef) ([]string, error) {
-	return p.queries.types(ctx, refs)
+	types, err := p.queue.ReadTypes(ctx, sequences(refs))
+	return types, queueError("reading the types of jobs", err)
 }
 
 // ListJobs returns one page of jobs in store order, 100 by default and at most 1,000. An unknown
@@ -182,8 +176,7 @@ func (p *Producer) Result(ctx context.Context, messageID string) (queue.StoredRe
 	return p.results.read(ctx, messageID)
 }
 
-// Results returns the latest result of each id, in order, or the zero value if none is kept. Unlike
-// Result, it can return that of an earlier job with the id, so compare the JobRef. The list ends after
+// Results returns the result of each id, in order, or the zero value if none is kept. The list ends after
 // the result with which the bodies reach maxBytes. If that is 0, it has every id and no bodies.
 func (p *Producer) Results(ctx context.Context, messageIDs []string, maxBytes int64) ([]queue.StoredResult, error) {
 	return p.results.readMany(ctx, messageIDs, maxBytes)

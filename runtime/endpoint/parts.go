@@ -46,9 +46,8 @@ func (p *Producer) buildParts() {
 		Window: p.queue.window.current, SweepEvery: sweepRounds * o.CompactEvery, Clock: o.Clock, Log: o.Log,
 	})
 	p.queue.tasks = newTaskRecorder(m)
-	p.queue.tasks.configure(o.Config)
 	p.history.Store(new(o.Config.History))
-	p.compactor = compactor{maintenance: m, onRegressed: p.QueueAnswers}
+	p.compactor = compactor{maintenance: m, results: &p.results, onRegressed: p.QueueAnswers}
 	p.orphans = orphanTracker{maintenance: m, minAge: o.OrphanAge, countEvery: o.OrphansEvery}
 	p.room = roomWatcher{maintenance: m, controllerState: state, step: p.step}
 	p.results = resultKeeper{maintenance: m, bounds: o.Results, trim: make(chan struct{}, 1)}

@@ -256,7 +256,6 @@ func (p *Producer) Reconfigure(config delivery.ControllerConfig) {
 	p.loop.post(func() {
 		p.config = config
 		p.history.Store(&config.History)
-		p.queue.tasks.configure(config)
 		p.queue.window.configure(config)
 		p.step(delivery.Reconfigure{Config: config})
 	})

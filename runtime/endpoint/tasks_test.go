@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -100,13 +99,6 @@ func (f taskFlow) wantListed(q endpoint.JobQuery, want ...string) {
 	}
 }
 
-func (f taskFlow) wantSummaries(want int) {
-	f.t.Helper()
-	if stored, err := f.queue.ListMetadata(f.t.Context(), "f/", "f0", 1e6); err != nil || len(stored) != want {
-		f.t.Errorf("%d summaries are stored, want %d; error %v", len(stored), want, err)
-	}
-}
-
 func TestAJobIsListedAsLongAsItsResultIsKept(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		f := startTaskFlow(t, func(*endpoint.ProducerOptions) {})
@@ -114,7 +106,7 @@ func TestAJobIsListedAsLongAsItsResultIsKept(t *testing.T) {
 		f.store("a", "ce-type=slow", "workpulling-key=acme", "workpulling-delay=2")
 		f.store("b", "ce-type=bad")
 		all := []string{"a slow acme", "b bad"}
-		for i := range 600 { // more than a page of summaries
+		for i := range 600 { // more than a page
 			all = append(all, f.store(fmt.Sprint(i)).MessageID)
 		}
 		f.store("c", "ce-type=slow", "workpulling-delay=1h")
@@ -131,7 +123,7 @@ func TestAJobIsListedAsLongAsItsResultIsKept(t *testing.T) {
 			f.start(t)
 		}
 		<-time.After(time.Second)
-		found, err := f.producer.DescribeForgotten(t.Context(), []queue.JobRef{{MessageID: "a", StoreSeq: 1}})
+		found, err := f.producer.DescribeJobs(t.Context(), []int64{1})
 		f.must(err)
 		job := found[0]
 		since := func(at time.Time) time.Duration { return at.Sub(began).Round(time.Second) }
@@ -140,7 +132,6 @@ func TestAJobIsListedAsLongAsItsResultIsKept(t *testing.T) {
 		}
 		<-time.After(taskRetention)
 		f.wantListed(endpoint.JobQuery{}, "b bad", "c slow")
-		f.wantSummaries(0)
 	})
 }
 
@@ -178,104 +169,12 @@ func TestAListSaysWhenEvictionsAffectIt(t *testing.T) {
 	})
 }
 
-// countingQueue counts the summaries that are read. If undated, it does not say when a job was confirmed.
-type countingQueue struct {
-	*memory.Queue
-	undated bool
-	reads   atomic.Int64
-}
-
-func (q *countingQueue) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobInfo, int64, error) {
-	jobs, next, err := q.Queue.ScanJobs(ctx, scan)
-	for i := 0; q.undated && i < len(jobs); i++ {
-		jobs[i].Since = time.Time{}
-	}
-	return jobs, next, err
-}
-
-func (q *countingQueue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
-	values, err := q.Queue.ReadMetadata(ctx, keys)
-	for _, value := range values {
-		if value != nil {
-			q.reads.Add(1)
-		}
-	}
-	return values, err
-}
-
-func (q *countingQueue) ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error) {
-	found, err := q.Queue.ListMetadata(ctx, after, before, limit)
-	q.reads.Add(int64(len(found)))
-	return found, err
-}
-
-func TestAListReadsOnlyTheSummariesThatItNeeds(t *testing.T) {
-	for name, c := range map[string]struct {
-		undated bool
-		reads   int64
-	}{
-		"the queue knows the ends":     {reads: 1},
-		"only the summaries have them": {undated: true, reads: 3},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testkit.Synctest(t, func(t *testing.T) {
-				q := &countingQueue{undated: c.undated}
-				f := startTaskFlow(t, func(o *endpoint.ProducerOptions) {
-					q.Queue = o.Queue.(*memory.Queue)
-					o.Queue = q
-					o.CompactEvery = time.Hour // a sweep reads summaries too
-				})
-				since := time.Now().Add(time.Second)
-				f.store("early")
-				f.store("late", "ce-type=slow")
-				f.store("also early")
-				<-time.After(4 * time.Second)
-				f.stop() // so that no summary is in memory
-				f.start(t)
-				<-time.After(time.Second)
-				q.reads.Store(0)
-				f.wantListed(endpoint.JobQuery{Since: since}, "late slow")
-				if reads := q.reads.Load(); reads != c.reads {
-					t.Errorf("%d summaries were read, want %d", reads, c.reads)
-				}
-			})
-		})
-	}
-}
-
-// oneCommitQueue loses every summary that has a write of its own, as a kill could.
-type oneCommitQueue struct{ *memory.Queue }
-
-func (q oneCommitQueue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
-	removals := slices.DeleteFunc(slices.Clone(changes), func(m queue.Metadata) bool { return len(m.Value) > 0 })
-	return q.Queue.WriteMetadata(ctx, epoch, removals, callbacks)
-}
-
-// usersQueue does not see the summaries in the context of a write.
-type usersQueue struct{ *memory.Queue }
-
-func (q usersQueue) Apply(_ context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
-	return q.Queue.Apply(context.Background(), epoch, batch)
-}
-
-func (q usersQueue) Drop(_ context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	return q.Queue.Drop(context.Background(), epoch, ref, audit)
-}
-
 func TestPendingCallbacksKeepTheTypesOfTheirJobs(t *testing.T) {
-	for name, wrap := range map[string]func(*memory.Queue) queue.WorkQueue{
-		"in the job's commit": func(q *memory.Queue) queue.WorkQueue { return oneCommitQueue{q} },
-		"in a user's queue":   func(q *memory.Queue) queue.WorkQueue { return usersQueue{q} },
-	} {
-		t.Run(name, func(t *testing.T) {
-			testkit.Synctest(t, func(t *testing.T) { testTypesOfPendingCallbacks(t, wrap) })
-		})
-	}
+	testkit.Synctest(t, testTypesOfPendingCallbacks)
 }
 
-func testTypesOfPendingCallbacks(t *testing.T, wrap func(*memory.Queue) queue.WorkQueue) {
+func testTypesOfPendingCallbacks(t *testing.T) {
 	f := startTaskFlow(t, func(o *endpoint.ProducerOptions) {
-		o.Queue = wrap(o.Queue.(*memory.Queue))
 		o.Config.Callbacks = true
 		o.HandOver = true
 	})
@@ -294,26 +193,17 @@ func testTypesOfPendingCallbacks(t *testing.T, wrap func(*memory.Queue) queue.Wo
 		f.start(t)
 		<-time.After(taskRetention)
 	}
-	types, err := f.producer.JobTypes(t.Context(), refs)
+	callbacks, _, err := f.producer.ListCallbacks(t.Context(), 0, 10)
+	types := make([]string, len(refs))
+	for _, c := range callbacks {
+		if i := slices.Index(refs, c.JobRef); i >= 0 {
+			types[i] = c.Type
+		}
+	}
 	if diff := cmp.Diff([]string{"bad", "bad", "quick", "mail", "slow"}, types); diff != "" {
 		t.Errorf("types, with the error %v (-want +got):\n%s", err, diff)
 	}
 	f.wantListed(endpoint.JobQuery{}, "spared charge")
-	f.must(f.producer.RemoveCallbacks(t.Context(), []int64{1, 2, 3, 4, 5, 6}))
-	<-time.After(taskWindow)
-	f.wantSummaries(0)
-}
-
-func TestAWrapperThatHidesMetadataGetsNoSummaries(t *testing.T) {
-	testkit.Synctest(t, func(t *testing.T) {
-		f := startTaskFlow(t, func(o *endpoint.ProducerOptions) { o.Queue = struct{ queue.WorkQueue }{o.Queue} })
-		f.store("a", "ce-type=mail")
-		<-time.After(time.Second)
-		if confirmed := f.stats(t).Confirmed; confirmed != 1 {
-			t.Errorf("%d jobs are confirmed, want 1", confirmed)
-		}
-		f.wantSummaries(0)
-	})
 }
 
 func TestTypesAreKeysAndHaveStatistics(t *testing.T) {
@@ -329,7 +219,6 @@ func TestTypesAreKeysAndHaveStatistics(t *testing.T) {
 		f.store("d", "ce-type="+cloudevents.DefaultType)
 		<-time.After(5 * time.Second)
 		f.wantListed(endpoint.JobQuery{}, "a slow slow", "b bad bad", "c mail acme", "d")
-		f.wantSummaries(0)
 		if job, err := f.producer.ReadJob(t.Context(), 2); err != nil || protocol.KeyOf(job.Headers) != "" {
 			t.Errorf("the stored headers are %v, with the error %v", job.Headers, err)
 		}

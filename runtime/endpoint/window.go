@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 	"encoding/json/v2"
+	"math"
 	"sync"
 	"time"
 
@@ -11,20 +12,23 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// usageKey is the metadata key of the retention.Usage.
-const usageKey = "usage"
+const (
+	// usageKey is the metadata key of the retention.Usage.
+	usageKey = "usage"
+	// evictionKey is where release 0.7 stored the end of the newest job whose result it had evicted.
+	evictionKey = "f/0000000000000000"
+)
 
 // windowKeeper decides how long a finished job's id, log and input stay: for the deduplication window,
 // or with delivery.ControllerConfig.ExtendedWindow for as long as they and the results fit.
 type windowKeeper struct {
 	maintenance
-	restored bool // belongs to the caller of maintain
 
-	mu      sync.Mutex // guards all below
-	minimum time.Duration
-	bounds  queue.ResultBounds // zero unless the window is extended
-	usage   retention.Usage
-	unsaved bool
+	mu                sync.Mutex // guards all below
+	minimum           time.Duration
+	bounds            queue.ResultBounds // zero unless the window is extended
+	usage             retention.Usage
+	restored, unsaved bool
 }
 
 func (k *windowKeeper) configure(config delivery.ControllerConfig) {
@@ -41,8 +45,17 @@ func (k *windowKeeper) extended() bool { return k.bounds != queue.ResultBounds{}
 func (k *windowKeeper) current() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	// The queue reads its clock later. Without the margin, it would forget ids whose results are kept.
-	return max(k.minimum, k.usage.Age(k.clock.Now().Add(k.interval), k.bounds.MaxAge))
+	return max(k.minimum, k.usage.Age(k.clock.Now(), k.bounds.MaxAge))
+}
+
+// forgetAfter returns the age from which an id goes with its result.
+func (k *windowKeeper) forgetAfter() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.minimum <= 0 { // the queue has a window of its own
+		return math.MaxInt64
+	}
+	return k.minimum
 }
 
 // resultAge shortens the retention to the age of the oldest job that fits. Removing a result within
@@ -74,35 +87,43 @@ func (k *windowKeeper) evict(endedBy time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.usage.Evict(endedBy)
+	k.unsaved = true
 }
 
-// maintain applies the bounds. It stores the usage once for each span, so a restart loses the count of at most one.
-func (k *windowKeeper) maintain(ctx context.Context) error {
-	var err error
-	if !k.restored {
-		err = k.restore(ctx)
-		k.restored = err == nil
-	}
+// horizon applies the bounds, and returns the end of the newest job that no longer fits, or the zero time.
+func (k *windowKeeper) horizon(ctx context.Context) (time.Time, error) {
+	err := k.restore(ctx)
 	k.mu.Lock()
+	defer k.mu.Unlock()
 	k.usage.Trim(k.clock.Now(), k.bounds)
-	var value []byte
-	if k.restored && k.unsaved {
-		value, err = json.Marshal(k.usage)
-		k.unsaved = false
+	return k.usage.Horizon, err
+}
+
+// save stores the usage once for each span and eviction, so a restart loses the count of at most one span.
+func (k *windowKeeper) save(ctx context.Context) error {
+	k.mu.Lock()
+	if !k.restored || !k.unsaved {
+		k.mu.Unlock()
+		return nil
 	}
+	value, err := json.Marshal(k.usage)
+	k.unsaved = false
 	k.mu.Unlock()
-	if err != nil || value == nil {
+	if err != nil {
 		return err
 	}
 	return k.queue.WriteMetadata(ctx, k.queue.currentEpoch(), []queue.Metadata{{Key: usageKey, Value: value}}, nil)
 }
 
+// restore reads what an earlier producer has counted, once.
 func (k *windowKeeper) restore(ctx context.Context) error {
-	evictedTo, err := k.queue.tasks.summaries.EvictedTo(ctx)
-	if err != nil {
-		return err
+	k.mu.Lock()
+	restored := k.restored
+	k.mu.Unlock()
+	if restored {
+		return nil
 	}
-	values, err := k.queue.ReadMetadata(ctx, []string{usageKey})
+	values, err := k.queue.ReadMetadata(ctx, []string{usageKey, evictionKey})
 	if err != nil {
 		return err
 	}
@@ -110,9 +131,17 @@ func (k *windowKeeper) restore(ctx context.Context) error {
 	if json.Unmarshal(values[0], &stored) != nil { // absent or damaged; the queue still bounds the results
 		stored = retention.Usage{}
 	}
-	stored.Evict(evictedTo)
+	var eviction struct {
+		EndedAt int64 `json:"e"`
+	}
+	if json.Unmarshal(values[1], &eviction) == nil {
+		stored.Evict(time.UnixMicro(eviction.EndedAt))
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.usage.Continue(stored)
+	if !k.restored {
+		k.usage.Continue(stored)
+	}
+	k.restored = true
 	return nil
 }

@@ -2,6 +2,7 @@ package endpoint_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -155,12 +156,49 @@ func TestTheIDsOfCancelledJobsAreBoundedToo(t *testing.T) {
 	})
 }
 
+// fanOut is storeEach for the first jobs, as the members of a batch whose final step is to come.
+func (f taskFlow) fanOut(n, inputBytes int) {
+	members := make([]batches.Job, n)
+	for i := range members {
+		members[i].MessageID = fmt.Sprint(i)
+	}
+	submission := batches.Submission{Owner: "shop", Name: "may", FanOut: true, StepFollows: true, Jobs: slices.Clone(members)}
+	intent, err := f.producer.Batches().Announce(f.t.Context(), submission)
+	f.must(err)
+	for i, ref := range f.storeEach(0, n, inputBytes) {
+		members[i].StoreSeq = ref.StoreSeq
+	}
+	f.must(intent.Finish(f.t.Context(), members, false))
+}
+
+func TestOnlyTheResultsOfMembersWaitForAFinalStep(t *testing.T) {
+	for name, bounds := range map[string]queue.ResultBounds{
+		"after the retention": {MaxAge: taskRetention, MaxBytes: 1 << 20},
+		"without room":        {MaxAge: 24 * time.Hour, MaxBytes: 12 * (queue.ResultOverhead + 20)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
+				f := startTaskFlow(t, func(o *endpoint.ProducerOptions) { o.Results = bounds })
+				f.fanOut(10, 0)
+				f.storeEach(10, 12, 0)
+				<-time.After(11 * time.Minute)
+				f.restart()
+				f.storeEach(12, 14, 0)
+				<-time.After(taskWindow)
+				_, members := f.kept(10)
+				_, old := f.kept(12)
+				if _, all := f.kept(14); members != 10 || old != 10 || all != 12 {
+					t.Errorf("%d of the first 10, %d of the first 12 and %d of all 14 results are kept, want 10, 10 and 12", members, old, all)
+				}
+			})
+		})
+	}
+}
+
 func TestInputsEvictNoResultThatAFinalStepNeeds(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		f := startTaskFlow(t, extendWindow(64<<10))
-		_, err := f.producer.Batches().Link(t.Context(), batches.Submission{Owner: "shop", Name: "may"})
-		f.must(err)
-		f.storeEach(0, 50, 3500)
+		f.fanOut(50, 3500)
 		<-time.After(2 * taskWindow)
 		if results := f.stats(t).Results.Results; results != 50 {
 			t.Errorf("%d of 50 results are kept", results)

@@ -89,7 +89,7 @@ func (s Service) readMembers(ctx context.Context, b *batches.Batch, after, limit
 	return members, batchError(err)
 }
 
-// describeMembers adds what the queue still has of each job: its record, or else its summary.
+// describeMembers adds what the queue still has of each job.
 func (s Service) describeMembers(ctx context.Context, members []*member) error {
 	sequences := make([]int64, len(members))
 	for i, m := range members {
@@ -99,23 +99,12 @@ func (s Service) describeMembers(ctx context.Context, members []*member) error {
 	if err != nil {
 		return err
 	}
-	var forgotten []*member
-	var refs []queue.JobRef
 	for i, m := range members {
 		if m.MessageID != "" && current[i].MessageID == m.MessageID {
 			m.JobSummary = current[i]
-		} else if m.Status == queue.StatusConfirmed {
-			forgotten = append(forgotten, m)
-			refs = append(refs, m.JobRef)
 		}
 	}
-	summaries, err := s.Producer.DescribeForgotten(ctx, refs)
-	for i, job := range summaries {
-		if job.MessageID != "" {
-			forgotten[i].JobSummary = job
-		}
-	}
-	return err
+	return nil
 }
 
 // BatchJobs returns one page of a batch's jobs, in the order in which they joined it.

@@ -10,13 +10,13 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// splitHistory takes the logs and the input out of the attempts' outputs, which leaves the answers.
+// splitHistory takes the logs and the input out of the attempts.
 func (job *Record) splitHistory() {
 	job.History = slices.Clone(job.History)
 	job.Logs = make([]*jobjson.Log, len(job.History))
 	for i := range job.History {
-		answer, kept := history.Split(history.Output(job.History[i].Output))
-		job.History[i].Output = protocol.Output(answer)
+		kept := job.History[i].Parts
+		job.History[i].Parts = history.Parts{}
 		if kept.Log.Exists() {
 			text, cut := kept.Log.Text()
 			job.Logs[i] = &jobjson.Log{Text: text, Size: kept.Log.Size, Cut: cut, NotKept: kept.Log.Loss.String()}

@@ -20,7 +20,7 @@ import (
 func successWithInput(t *testing.T) *endpoint.Producer {
 	parts := history.Parts{Log: history.Part{Data: []byte("end"), Size: 9}, Input: history.InputOf(nil, []byte("secret"))}
 	ref := queue.JobRef{MessageID: "a", StoreSeq: 1}
-	attempt := queue.Attempt{Number: 1, Outcome: protocol.Confirmed, Output: protocol.Output(history.Pack(history.Output{}, parts))}
+	attempt := queue.Attempt{Number: 1, Outcome: protocol.Confirmed, Parts: parts}
 	return producerAfter(t, queue.Batch{
 		Stores:   []queue.StoreRequest{{Job: protocol.Job{MessageID: "a", Payload: []byte("x")}, Submitter: "ann"}},
 		History:  []queue.JobAttempt{{JobRef: ref, Attempt: attempt}},

@@ -47,8 +47,7 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 
 // SummaryOf returns the part of a job's details that a list has too.
 func SummaryOf(job endpoint.JobDetails) endpoint.JobSummary {
-	return endpoint.JobSummary{
-		JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker,
-		Type: job.Type, StartedAt: job.StartedAt, EndedAt: job.EndedAt,
-	}
+	summary := endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy}
+	summary.Worker = job.Worker
+	return summary
 }

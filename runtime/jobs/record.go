@@ -14,7 +14,7 @@ import (
 )
 
 // Record is what became of an id. It comes from the queue's row, or else from what outlives that: the
-// result, the summary and the batch's member.
+// result and the batch's member.
 type Record struct {
 	endpoint.JobDetails
 	// Logs has the log of each attempt in History, or nil. Only LookUp sets Kept.
@@ -149,16 +149,11 @@ func readForgottenSummary(ctx context.Context, producer *endpoint.Producer, id s
 	if job.result == nil {
 		return job, err
 	}
-	found, _ := producer.DescribeForgotten(ctx, []queue.JobRef{job.JobRef}) // an error leaves the summary empty
-	summary := found[0]
-	summary.JobRef = job.JobRef
-	summary.StoredAt = time.Time{} // scripts tell by its absence that the id is free again; lists have it
-	job.JobDetails = endpoint.JobDetails{
-		JobInfo: summary.JobInfo, Submitter: job.Submitter,
-		Worker:    summary.Worker,
-		Type:      summary.Type,
-		StartedAt: summary.StartedAt,
-		EndedAt:   summary.EndedAt,
+	// An error leaves only the result.
+	if found, err := producer.DescribeJobs(ctx, []int64{job.StoreSeq}); err == nil && found[0].JobRef == job.JobRef {
+		job.JobInfo = found[0].JobInfo
+		job.Worker = found[0].Worker
+		job.StoredAt = time.Time{} // scripts tell by its absence that the id is free again; lists have it
 	}
 	return job, nil
 }

@@ -9,8 +9,11 @@ import (
 // queue, so a wrapper must embed this interface to keep them.
 //
 // Besides having these methods, it honours every part of a Batch and a StoreRequest, and reports
-// schedules and State.DeadKeys. A job that is cancelled or dropped removes an earlier result of its
-// id. Drop removes the job's history in the same commit, and none is added later.
+// types, schedules and State.DeadKeys. Drop removes the job's history in the same commit, and none is
+// added later.
+//
+// A job with a result outlasts Compact, as a forgotten job: it has no history, Lookup and Inspect do not
+// find it, and its id counts as new. It goes with its result, or when its id is stored again.
 type FeatureQueue interface {
 	WorkQueue
 
@@ -21,17 +24,13 @@ type FeatureQueue interface {
 	// Inspect finds a job by id, as Lookup does.
 	Inspect(ctx context.Context, messageID string) (details JobDetails, ok bool, err error)
 
-	// DescribeJobs returns the jobs of the given sequences in that order, settled ones included. An
-	// unknown sequence yields an empty MessageID.
+	// DescribeJobs returns the jobs of the given sequences in that order, settled and forgotten ones
+	// included. An unknown sequence yields an empty MessageID.
 	DescribeJobs(ctx context.Context, seqs []int64) ([]JobInfo, error)
 
-	// ScanJobs returns matching jobs in ascending order. next is the After of the following call, or 0
-	// at the end. A page can be empty and still have a successor.
+	// ScanJobs returns matching jobs in ascending order, forgotten ones included. next is the After of
+	// the following call, or 0 at the end. A page can be empty and still have a successor.
 	ScanJobs(ctx context.Context, scan JobScan) (jobs []JobInfo, next int64, err error)
-
-	// ReadTypes returns the CloudEvents type of each sequence, in order, without reading payloads. It
-	// is empty for a job that has none of its own, and for one that is settled, unknown or unreadable.
-	ReadTypes(ctx context.Context, seqs []int64) ([]string, error)
 
 	// ListOrphans returns at most limit orphans stored before the given time, with a sequence above
 	// after, ascending. An orphan is a job whose submitter never sent StoredAck, and Compact keeps its
@@ -46,9 +45,9 @@ type FeatureQueue interface {
 	// ListAudit returns at most limit lines with a number above after, ascending.
 	ListAudit(ctx context.Context, after uint64, limit int) ([]AuditLine, error)
 
-	// Erase removes the history of a settled job and the result of its id, and keeps the tombstone; audit
-	// says who and why. It can be repeated, and needs no room for new jobs. It returns ErrNotFound unless
-	// ref names a tombstone, or the result of a forgotten id.
+	// Erase removes the history and the result of a settled job, and keeps the tombstone; audit says who
+	// and why. It can be repeated, and needs no room for new jobs. It returns ErrNotFound unless ref names
+	// a tombstone or a forgotten job.
 	Erase(ctx context.Context, epoch Epoch, ref JobRef, audit string) error
 
 	// ReadResult finds a result by its job's id.
@@ -59,9 +58,13 @@ type FeatureQueue interface {
 	// WithoutBodies covers every id, and need not notice that a body is damaged.
 	ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]StoredResult, error)
 
-	// TrimResults removes the oldest results, at most limit of them, while any is outside the bounds.
-	// It returns how many it removed and what is left. It writes nothing if it removes none.
-	TrimResults(ctx context.Context, epoch Epoch, bounds ResultBounds, limit int) (int, ResultTotals, error)
+	// ListResults returns at most limit results that follow after, and counts all results. The order is
+	// that of ResultInfo.Compare, so the zero value starts with the oldest.
+	ListResults(ctx context.Context, after ResultInfo, limit int) ([]ResultInfo, ResultTotals, error)
+
+	// RemoveResults removes the results of the jobs that have one. A job whose deduplication window
+	// started at least forgetAfter ago goes with its result. It needs no room for new jobs.
+	RemoveResults(ctx context.Context, epoch Epoch, refs []JobRef, forgetAfter time.Duration) error
 
 	// ListCallbacks returns at most limit callbacks with a number above after, ascending, and how many
 	// there are in all.

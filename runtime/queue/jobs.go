@@ -3,6 +3,7 @@ package queue
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -49,8 +50,17 @@ type Attempt struct {
 	Outcome protocol.Outcome
 	Reason  string
 	// Output is the start of a failed attempt's answer. It is as confidential as the payload.
-	// In a flow that keeps logs or inputs, it also holds those, and its content type is opaque.
 	Output protocol.Output
+	// Parts are the end of the attempt's log and, for a success, the job's input, if the flow keeps them.
+	history.Parts
+}
+
+// Completion says where and when a job has succeeded. A queue has it if the batch that confirmed the job
+// had its result or its successful attempt.
+type Completion struct {
+	Worker string
+	// StartedAt is zero if it is unknown.
+	StartedAt, EndedAt time.Time
 }
 
 // JobAttempt appends to a job's history, which lasts as long as its id. Repeating one, with the same
@@ -82,6 +92,9 @@ type JobInfo struct {
 	// Since is when the job became a dead letter, or when its deduplication window started. A queue
 	// may leave it zero for a confirmed job.
 	Since time.Time
+	Completion
+	// Forgotten is set if the job is kept only for its result; see FeatureQueue. Its Digest may be zero.
+	Forgotten bool
 }
 
 // JobDetails is what a queue keeps about a job besides its payload.

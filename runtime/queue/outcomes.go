@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -8,8 +9,7 @@ import (
 )
 
 // JobResult is the answer of a job's successful attempt. It is stored only by the batch that confirms
-// the job, and replaces the result of an earlier job with the same id. It outlives the job's id until
-// TrimResults removes it. It needs a FeatureQueue.
+// the job, and stays until RemoveResults removes it or its id is stored again. It needs a FeatureQueue.
 type JobResult struct {
 	JobRef
 	protocol.Output
@@ -72,9 +72,19 @@ type ResultBounds struct {
 // ResultTotals count the stored results as ResultBounds does.
 type ResultTotals struct {
 	Results, Bytes int64
-	// TrimmedTo is the StoredAt of the newest result that a call of TrimResults has removed. A queue may
-	// leave it zero.
-	TrimmedTo time.Time
+}
+
+// ResultInfo describes a stored result.
+type ResultInfo struct {
+	JobRef
+	StoredAt time.Time
+	// Bytes is the size of the body plus ResultOverhead.
+	Bytes int64
+}
+
+// Compare orders results by their time, and then by their sequence.
+func (r ResultInfo) Compare(other ResultInfo) int {
+	return cmp.Or(r.StoredAt.Compare(other.StoredAt), cmp.Compare(r.StoreSeq, other.StoreSeq))
 }
 
 // Callback is an outcome that the flow's callback has not delivered yet.
@@ -87,6 +97,7 @@ type Callback struct {
 	Attempts int
 	Reason   string
 	Key      string
+	Type     string
 	At       time.Time
 }
 

@@ -135,6 +135,8 @@ type Result struct {
 // Row is one stored, unsettled job as Load reports it, without its payload.
 type Row struct {
 	JobRef
+	// Type is the CloudEvents type, cut to protocol.MaxKeyBytes, or empty for the default. It needs a FeatureQueue.
+	Type         string
 	PayloadBytes int
 	Accepted     bool
 	Attempts     int
@@ -241,7 +243,7 @@ type WorkQueue interface {
 
 	// Compact removes up to limit tombstones older than the deduplication window, oldest first, and
 	// returns how many. The window starts at the later of confirm and accept, so a job that was never
-	// accepted keeps its id. Only Compact removes ids, which makes the window a minimum.
+	// accepted keeps its id. The window is a minimum, because no id is removed without a call.
 	Compact(ctx context.Context, epoch Epoch, limit int) (int, error)
 
 	// Close releases the store. It does not give up the epoch.

@@ -23,7 +23,7 @@ type Snapshot struct {
 	Audit []AuditLine
 	// Records yields in ascending order of sequences and ends after an error. It can be read once.
 	Records iter.Seq2[Record, error]
-	// Metadata yields in the order of the keys, Results the oldest first, and Callbacks in ascending
+	// Metadata yields in the order of the keys, Results in any order, and Callbacks in ascending
 	// order of numbers. Each may be nil. They are read like Records, after it and in this order.
 	Metadata  iter.Seq2[Metadata, error]
 	Results   iter.Seq2[StoredResult, error]
@@ -54,6 +54,11 @@ type Record struct {
 	CancelRequested bool
 	History         []Attempt
 	Checkpoint      []byte
+
+	// Type is that of a settled job. Any other has it in its headers.
+	Type string
+	Completion
+	Forgotten bool
 }
 
 // Settled reports whether the job is finished and only its id is remembered.
@@ -88,6 +93,12 @@ func (r *Record) Validate(previous, cursor int64) error {
 		return invalid("only dead letters and acknowledged finished jobs have since")
 	case r.Settled() && len(r.Payload)+len(r.Headers)+len(r.Reason)+len(r.Checkpoint) > 0:
 		return invalid("a %s job has no payload, headers, reason or checkpoint", r.Status)
+	case !r.Settled() && (r.Type != "" || r.Completion != Completion{}):
+		return invalid("only a finished job has type, worker, startedAt or endedAt")
+	case r.Forgotten && (r.Status != StatusConfirmed || !r.Accepted):
+		return invalid("only a confirmed and acknowledged job can be forgotten")
+	case len(r.Type) > protocol.MaxKeyBytes || len(r.Worker) > protocol.MaxIDBytes:
+		return invalid("the type may have %d bytes and the worker %d", protocol.MaxKeyBytes, protocol.MaxIDBytes)
 	case r.CancelRequested && r.Status != StatusStored:
 		return invalid("only a stored job has a request to cancel it")
 	case r.Schedule.Place < 0 || r.Schedule.Place >= r.StoreSeq || r.Schedule.Place > 0 && r.Schedule.Key == "":
@@ -128,8 +139,8 @@ func (c *Callback) Validate(previous, last, cursor int64) error {
 		return invalid("callback number %d must be above %d and at most %d", c.Number, previous, last)
 	case c.Status != StatusConfirmed && c.Status != StatusDeadLettered && c.Status != StatusCancelled && c.Status != StatusBatchCompleted:
 		return invalid("a callback cannot have the state %.32q", c.Status)
-	case c.Attempts < 0 || len(c.Reason) > protocol.MaxReasonBytes || len(c.Key) > protocol.MaxKeyBytes:
-		return invalid("the attempts, reason or key of callback %d are out of range", c.Number)
+	case c.Attempts < 0 || len(c.Reason) > protocol.MaxReasonBytes || max(len(c.Key), len(c.Type)) > protocol.MaxKeyBytes:
+		return invalid("the attempts, reason, key or type of callback %d are out of range", c.Number)
 	}
 	return checkOutcome(c.JobRef, c.At, cursor)
 }

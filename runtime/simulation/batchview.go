@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -129,8 +128,8 @@ func (v *batchView) apply(a delivery.ApplyBatch) {
 		v.w.violate("I-6", "%s appends after cursor %d, it was told %d", v.p.name, a.Batch.Cursor, v.cursor)
 	}
 	for _, attempt := range a.Batch.History {
-		if _, kept := history.Split(history.Output(attempt.Output)); kept.Log.Data != nil && string(kept.Log.Data) != attempt.MessageID {
-			v.w.violate("action", "%s stores the log of %s with %v", v.p.name, kept.Log.Data, attempt.JobRef)
+		if attempt.Log.Data != nil && string(attempt.Log.Data) != attempt.MessageID {
+			v.w.violate("action", "%s stores the log of %s with %v", v.p.name, attempt.Log.Data, attempt.JobRef)
 		}
 	}
 	for _, ref := range a.Batch.Accepts {

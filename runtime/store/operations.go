@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
@@ -154,24 +153,17 @@ func (a *Adapter) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queu
 	return jobs, next, err
 }
 
-// typePage bounds the headers that one read holds in memory.
-const typePage = 250
-
-// ReadTypes implements queue.FeatureQueue in pages, also for a plain queue.
-func (a *Adapter) ReadTypes(ctx context.Context, seqs []int64) (types []string, _ error) {
+// ReadTypes returns the queue.Row.Type of each sequence. A plain queue knows it only of unsettled jobs.
+func (a *Adapter) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
 	if !a.hasFeatures {
 		return a.readEachType(ctx, seqs)
 	}
-	for page := range slices.Chunk(seqs, typePage) {
-		found, err := get(ctx, a, func(ctx context.Context, q queue.FeatureQueue) ([]string, error) {
-			return q.ReadTypes(ctx, page)
-		})
-		if err != nil {
-			return nil, err
-		}
-		types = append(types, found...)
+	jobs, err := a.DescribeJobs(ctx, seqs)
+	types := make([]string, len(jobs))
+	for i := range jobs {
+		types[i] = jobs[i].Type
 	}
-	return types, nil
+	return types, err
 }
 
 // readEachType holds one payload at a time.
@@ -183,7 +175,7 @@ func (a *Adapter) readEachType(ctx context.Context, seqs []int64) ([]string, err
 			return nil, err
 		}
 		if len(jobs) > 0 {
-			types[i] = cloudevents.TypeOf(jobs[0].Headers)
+			types[i] = cloudevents.Clip(cloudevents.TypeOf(jobs[0].Headers))
 		}
 	}
 	return types, nil
@@ -205,13 +197,20 @@ func (a *Adapter) ReadResults(ctx context.Context, ids []string, maxBytes int64)
 	})
 }
 
-// TrimResults implements queue.FeatureQueue.
-func (a *Adapter) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (removed int, left queue.ResultTotals, err error) {
+// ListResults implements queue.FeatureQueue.
+func (a *Adapter) ListResults(ctx context.Context, after queue.ResultInfo, limit int) (results []queue.ResultInfo, totals queue.ResultTotals, err error) {
 	err = call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
-		removed, left, err = q.TrimResults(ctx, epoch, bounds, limit)
+		results, totals, err = q.ListResults(ctx, after, limit)
 		return err
 	})
-	return removed, left, err
+	return results, totals, err
+}
+
+// RemoveResults implements queue.FeatureQueue.
+func (a *Adapter) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
+	return call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
+		return q.RemoveResults(ctx, epoch, refs, forgetAfter)
+	})
 }
 
 // ListCallbacks implements queue.FeatureQueue.

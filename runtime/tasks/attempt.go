@@ -3,7 +3,6 @@
 package tasks
 
 import (
-	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -27,11 +26,3 @@ type Attempt struct {
 
 // NoWait marks an attempt whose wait is not measured.
 const NoWait time.Duration = -1
-
-// Clip shortens a type for keeping it in memory, or for using it as a key.
-func Clip(name string) string {
-	if len(name) <= protocol.MaxKeyBytes {
-		return name
-	}
-	return strings.Clone(strings.ToValidUTF8(name[:protocol.MaxKeyBytes], ""))
-}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/workpulling/workpulling/internal/base/history"
 	machine "github.com/workpulling/workpulling/runtime/delivery"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -28,7 +27,7 @@ func (f *flow) wantLogs(ref queue.JobRef, want ...string) {
 	f.wait(ref)
 	var got []string
 	for _, a := range f.inspect(ref).History {
-		_, parts := history.Split(history.Output(a.Output))
+		parts := a.Parts
 		got = append(got, a.Outcome.String()+" "+string(parts.Log.Data))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -163,7 +163,7 @@ func TestAHeldStep(t *testing.T) {
 	}
 }
 
-func TestAHeldStepKeepsOnlyItsOwnResultsReadableAndWarnsOfTheirLimit(t *testing.T) {
+func TestAHeldStepKeepsOnlyItsOwnResultsAndWarnsOfTheirLimit(t *testing.T) {
 	g, w := NewWithT(t), newHeldStep(t)
 	g.Expect(w.stats().ResultsAtRisk).To(BeEmpty())
 	for _, id := range []string{"x", "y"} {
@@ -172,8 +172,13 @@ func TestAHeldStepKeepsOnlyItsOwnResultsReadableAndWarnsOfTheirLimit(t *testing.
 			{"admin", "GET jobs/" + id + "/result", 410, "result-expired"},
 		}...)
 	}
+	g.Eventually(w.stats).Should(HaveField("Results.Results", int64(1)))
+	play(t, w.server.Config.Handler, step{"admin", "GET jobs/a/result", 200, "first"})
+	w.producer.SetResultBounds(queue.ResultBounds{MaxAge: time.Nanosecond, MaxBytes: 600})
 	g.Eventually(w.stats).Should(HaveField("ResultsAtRisk", "admin|may"))
 	g.Expect(w.stats().EvictedResults).To(BeZero())
+	w.producer.SetResultBounds(queue.ResultBounds{MaxAge: time.Nanosecond, MaxBytes: 500})
+	g.Eventually(w.stats).Should(HaveField("EvictedResultsTotal", uint64(1)))
 }
 
 func TestAGoClientFansOutThroughAStandby(t *testing.T) {

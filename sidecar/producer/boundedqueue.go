@@ -87,9 +87,7 @@ func (q *boundedQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue
 func (q *boundedQueue) fitLogs(batch *queue.Batch) {
 	bytes := 0
 	for i := range batch.History {
-		if output := history.Output(batch.History[i].Output); output.Packed() {
-			bytes += len(output.Body)
-		}
+		bytes += batch.History[i].Bytes()
 	}
 	if bytes == 0 || q.budget.Admit(int64(bytes), logsPercent) {
 		return
@@ -97,9 +95,7 @@ func (q *boundedQueue) fitLogs(batch *queue.Batch) {
 	q.budget.Throttle("history")
 	batch.History = slices.Clone(batch.History)
 	for i := range batch.History {
-		answer, parts := history.Split(history.Output(batch.History[i].Output))
-		parts.Drop(history.NoMemory)
-		batch.History[i].Output = protocol.Output(history.Pack(answer, parts))
+		batch.History[i].Drop(history.NoMemory)
 	}
 }
 
@@ -109,7 +105,7 @@ func (q *boundedQueue) fitFailures(batch *queue.Batch) {
 	bytes := 0
 	for i := range batch.History {
 		if a := &batch.History[i].Attempt; a.Outcome != protocol.Confirmed {
-			bytes += recordBytes + 2*len(a.Reason) + len(a.Output.Body) // the job keeps the reason too
+			bytes += recordBytes + 2*len(a.Reason) + len(a.Output.Body) + a.Bytes() // the job keeps the reason too
 		}
 	}
 	if bytes == 0 || q.budget.Admit(int64(bytes), failuresPercent) {

@@ -93,13 +93,13 @@ func TestAFullMemoryQueueConfirmsAJobWithoutItsLog(t *testing.T) {
 		q, epoch := filledQueue(t, queueMemory, 1, limit, nil)
 		q.budget.Admit(1<<20, 100)
 		ref := queue.JobRef{MessageID: "1", StoreSeq: 1}
-		attempt := queue.Attempt{Outcome: protocol.Confirmed, Output: protocol.Output(history.Pack(history.Output{}, history.Parts{Log: log}))}
+		attempt := queue.Attempt{Outcome: protocol.Confirmed, Log: log}
 		batch := queue.Batch{Confirms: []queue.JobRef{ref}, History: []queue.JobAttempt{{JobRef: ref, Attempt: attempt}}}
 		if _, err := q.Apply(t.Context(), epoch, batch); err != nil {
 			t.Fatal(err)
 		}
 		job, _, err := q.Inspect(t.Context(), "1")
-		_, kept := history.Split(history.Output(job.History[0].Output))
+		kept := job.History[0].Parts
 		if diff := cmp.Diff([]any{queue.StatusConfirmed, want}, []any{job.Status, kept.Log}); err != nil || diff != "" {
 			t.Errorf("limit %d: error %v (-want +got):\n%s", limit, err, diff)
 		}

@@ -1,6 +1,9 @@
 package cloudevents
 
-import "cmp"
+import (
+	"cmp"
+	"strings"
+)
 
 // DefaultType is the type of a job that was submitted without one.
 const DefaultType = "dev.workpulling.job"
@@ -19,4 +22,15 @@ func TypeOf(headers map[string]string) string {
 // Selects reports whether a filter matches a result of TypeOf. An empty filter matches all.
 func Selects(filter, jobType string) bool {
 	return filter == "" || filter == cmp.Or(jobType, DefaultType)
+}
+
+// maxTypeBytes is protocol.MaxKeyBytes.
+const maxTypeBytes = 256
+
+// Clip shortens a type for keeping it, or for using it as a key.
+func Clip(name string) string {
+	if len(name) <= maxTypeBytes {
+		return name
+	}
+	return strings.Clone(strings.ToValidUTF8(name[:maxTypeBytes], ""))
 }

@@ -79,8 +79,9 @@ func TestSelectDoesNotTrustTheWorker(t *testing.T) {
 
 func TestStoredForm(t *testing.T) {
 	answer := history.Output{ContentType: "a/b; c", Body: []byte("no"), Size: 7}
-	stored := history.Pack(answer, history.Parts{Log: part("log"), Input: part("\ninput")})
-	equal(t, stored, history.Output{ContentType: "\x1fhistory 2 7 0 3 3 0 6 6 0 a/b; c", Body: []byte("nolog\ninput"), Size: 11})
+	stored := history.Output{ContentType: "\x1fhistory 2 7 0 3 3 0 6 6 0 a/b; c", Body: []byte("nolog\ninput"), Size: 11}
+	_, parts := history.Split(stored)
+	equal(t, parts, history.Parts{Log: part("log"), Input: part("\ninput")})
 	stored.Body = stored.Body[:10]
 	got, parts := history.Split(stored)
 	equal(t, got, answer)
@@ -88,10 +89,10 @@ func TestStoredForm(t *testing.T) {
 }
 
 func FuzzSplit(f *testing.F) {
-	f.Add("\x1fhistory 0 0 0 3 3 0 3 3 0 ", "forged", "")
-	f.Add("\x1fhistory 9223372036854775807 0 0 1 1 0 -1 3 0 ", "forged", "log")
-	f.Add(strings.Repeat("a", protocol.MaxContentTypeBytes), "answer", "log")
-	f.Fuzz(func(t *testing.T, contentType, body, log string) {
+	f.Add("\x1fhistory 0 0 0 3 3 0 3 3 0 ", "forged")
+	f.Add("\x1fhistory 9223372036854775807 0 0 1 1 0 -1 3 0 ", "forged")
+	f.Add(strings.Repeat("a", protocol.MaxContentTypeBytes), "answer")
+	f.Fuzz(func(t *testing.T, contentType, body string) {
 		raw := history.Output{ContentType: contentType, Body: []byte(body)}
 		answer, parts := history.Split(raw)
 		parts.Log.Text()
@@ -100,10 +101,8 @@ func FuzzSplit(f *testing.F) {
 
 		// Whatever a handler answers stays its answer.
 		clipped := history.Output(protocol.Output(raw).Clip(protocol.Nacked, 0))
-		stored := history.Pack(clipped, history.Parts{Log: part(log)})
-		answer, parts = history.Split(stored)
+		answer, parts = history.Split(clipped)
 		equal(t, string(answer.Body), string(clipped.Body))
-		equal(t, parts, history.Parts{Log: part(log)})
-		equal(t, len(stored.ContentType) <= protocol.MaxContentTypeBytes, true)
+		equal(t, parts, history.Parts{})
 	})
 }

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -13,40 +12,15 @@ type Output struct {
 	Size        int64
 }
 
-const (
-	// marker starts the content type of a packed output. No handler can forge it, because every
-	// release drops a handler's content type that has a control character.
-	marker = "\x1fhistory "
-	// maxContentTypeBytes is protocol.MaxContentTypeBytes.
-	maxContentTypeBytes = 256
-)
+// marker starts the content type of a packed output. No handler can forge it, because every release
+// drops a handler's content type that has a control character.
+const marker = "\x1fhistory "
 
-// Packed reports whether the output holds parts besides an answer.
-func (o Output) Packed() bool { return strings.HasPrefix(o.ContentType, marker) }
-
-// Pack stores the parts in an attempt's output, so that a queue needs no new format. The body has the
-// answer, the log and the input. The content type has the length, size and loss of each, and then
-// the answer's own type if that fits.
-func Pack(answer Output, parts Parts) Output {
-	if !parts.Log.Exists() && !parts.Input.Exists() {
-		return answer
-	}
-	head := append(make([]byte, 0, maxContentTypeBytes), marker...)
-	for _, p := range []Part{{Data: answer.Body, Size: answer.Size}, parts.Log, parts.Input} {
-		length := int64(len(p.Data))
-		for _, n := range []int64{length, max(p.Size, length), int64(p.Loss)} {
-			head = append(strconv.AppendInt(head, n, 10), ' ')
-		}
-	}
-	if len(head)+len(answer.ContentType) <= maxContentTypeBytes {
-		head = append(head, answer.ContentType...)
-	}
-	body := slices.Concat(answer.Body, parts.Log.Data, parts.Input.Data)
-	return Output{ContentType: string(head), Body: body, Size: int64(len(body))}
-}
-
-// Split is the inverse of Pack. It trusts no length, because a queue may have cut the body and an
-// export may have been edited. Of a malformed output it returns nothing, since any byte may be input.
+// Split reads an attempt's output as releases 0.6 and 0.7 stored it. The body has the answer, the log and
+// the input. The content type has the length, size and loss of each, and then the answer's own type.
+//
+// It trusts no length, because a queue may have cut the body and an export may have been edited. Of a
+// malformed output it returns nothing, since any byte may be input.
 func Split(stored Output) (answer Output, parts Parts) {
 	head, packed := strings.CutPrefix(stored.ContentType, marker)
 	if !packed {

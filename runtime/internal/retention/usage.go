@@ -13,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -42,8 +41,8 @@ func Size(batch *queue.Batch) (bytes int64) {
 		bytes += queue.ResultOverhead + int64(len(batch.Results[i].Body))
 	}
 	for i := range batch.History {
-		if a := &batch.History[i]; a.Outcome == protocol.Confirmed && history.Output(a.Output).Packed() {
-			bytes += int64(len(a.Output.Body))
+		if a := &batch.History[i]; a.Outcome == protocol.Confirmed {
+			bytes += int64(a.Bytes())
 		}
 	}
 	for _, c := range batch.Cancels {

@@ -16,7 +16,7 @@ var start = time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 func TestSize(t *testing.T) {
 	attempt := func(outcome protocol.Outcome, parts history.Parts) []queue.JobAttempt {
-		return []queue.JobAttempt{{Outcome: outcome, Output: protocol.Output(history.Pack(history.Output{}, parts))}}
+		return []queue.JobAttempt{{Outcome: outcome, Parts: parts}}
 	}
 	parts := history.Parts{Log: history.Part{Data: make([]byte, 300)}, Input: history.Part{Data: make([]byte, 20)}}
 	for name, c := range map[string]struct {

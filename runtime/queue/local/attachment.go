@@ -31,7 +31,7 @@ const (
 	// These are numbered by the job's sequence.
 	kindHistory
 	kindCheckpoint
-	// These are numbered in the order of the outcomes.
+	// These are numbered in the order of the outcomes. kindResult and kindResultID await a migration.
 	kindResult
 	kindResultBody
 	kindCallback

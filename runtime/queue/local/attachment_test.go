@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -262,7 +263,7 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 	apply(t, q, epoch, everyFeature)
 	must(t, q.Close())
 	sound := readFileSet(dir)
-	for _, bucket := range []string{"details", "history", "checkpoints", "results", "result-bodies", "result-ids", "callbacks"} {
+	for _, bucket := range []string{"details", "history", "checkpoints", "result-bodies", "callbacks"} {
 		t.Run(bucket, func(t *testing.T) {
 			dir := sound.write(t)
 			edit(t, dir, func(tx *bolt.Tx) error { return local.SpoilBucket(tx, bucket) })
@@ -282,7 +283,7 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 				t.Errorf("the history is %+v", history)
 			}
 			result, found, err := q.ReadResult(t.Context(), "job-2")
-			if err != nil || found == (bucket == "results" || bucket == "result-ids") || (result.Omitted == queue.OmittedDamaged) != (bucket == "result-bodies") {
+			if err != nil || !found || (result.Omitted == queue.OmittedDamaged) != (bucket == "result-bodies") {
 				t.Errorf("the result is found: %v, omitted: %q, error %v", found, result.Omitted, err)
 			}
 			head := result
@@ -299,9 +300,9 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 
 			history := []queue.JobAttempt{{JobRef: refOf(1), Number: 2}}
 			apply(t, q, epoch, queue.Batch{History: history, Confirms: []queue.JobRef{refOf(1)}})
-			n, left, err := q.TrimResults(t.Context(), epoch, queue.ResultBounds{}, 10)
-			if n != 2 || left.Results != 0 || left.Bytes != 0 || left.TrimmedTo.IsZero() || err != nil {
-				t.Errorf("trimmed %d results and left %+v, error %v", n, left, err)
+			must(t, q.RemoveResults(t.Context(), epoch, []queue.JobRef{refOf(2), refOf(3)}, 0))
+			if _, left, err := q.ListResults(t.Context(), queue.ResultInfo{}, 1); left != (queue.ResultTotals{}) || err != nil {
+				t.Errorf("%+v are left, error %v", left, err)
 			}
 			must(t, q.Close())
 			edit(t, dir, local.Check)
@@ -362,8 +363,7 @@ func TestFullVolumeIsWorkedOffWithJobFeatures(t *testing.T) {
 		numbers = append(numbers, c.Number)
 	}
 	must(t, v.q.RemoveCallbacks(t.Context(), v.epoch, numbers))
-	_, _, err = v.q.TrimResults(t.Context(), v.epoch, queue.ResultBounds{}, len(confirmed))
-	must(t, err)
+	must(t, v.q.RemoveResults(t.Context(), v.epoch, confirmed, math.MaxInt64))
 	v.workOff(nil)
 	v.storeAgain(1)
 }

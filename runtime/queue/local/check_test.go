@@ -1,16 +1,18 @@
 package local
 
 import (
-	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
 
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 // check walks the whole file and compares its buckets with each other.
 func (t *table) check() error {
-	var entries, jobs, aging int
+	var entries, jobs, bodies int
+	var results queue.ResultTotals
 	counts := map[ledger.Status]int64{}
 	v := view{tree: func() (*table, error) { return t, nil }}
 	for _, b := range []bucket{rows, dead, tombs} {
@@ -20,8 +22,11 @@ func (t *table) check() error {
 			if !e.Settled() {
 				jobs++
 			}
-			if e.Aging() {
-				aging++
+			if e.Outcome.HasResult() {
+				results = queue.ResultTotals{Results: results.Results + 1, Bytes: results.Bytes + e.ResultInfo().Bytes}
+			}
+			if e.Outcome.HasResult() && e.Outcome.BodyNumber != 0 {
+				bodies++
 			}
 			return true, nil
 		}); err != nil {
@@ -55,21 +60,21 @@ func (t *table) check() error {
 	}); err != nil {
 		return err
 	}
-	if err := t.aging.ForEach(func(key, _ []byte) error {
-		aging--
-		e, ok, err := t.entry(key[8:])
-		if err != nil || !ok || !bytes.Equal(agingKey(e), key) {
-			return fmt.Errorf("window %x does not belong to %+v, error %w", key, e, err)
-		}
-		return nil
-	}); err != nil {
+	if err := t.checkIndexes(context.Background(), nil); err != nil {
 		return err
+	}
+	for n := t.nextAttachment(kindResultBody, 1); n > 0; n = t.nextAttachment(kindResultBody, n+1) {
+		bodies--
+	}
+	migrated := t.format == Format && t.meta.Get(keyMigration) == nil
+	if migrated && (bodies != 0 || results != t.state.resultTotals() || t.nextAttachment(kindResult, 1) > 0) {
+		return fmt.Errorf("counted %+v and %d missing bodies, the state says %+v", results, bodies, t.state.resultTotals())
 	}
 	if err := t.checkAttachments(); err != nil {
 		return err
 	}
-	if entries != 0 || jobs != 0 || aging != 0 {
-		return fmt.Errorf("more entries than ids: %d, than jobs: %d, than windows: %d", entries, jobs, aging)
+	if entries != 0 || jobs != 0 {
+		return fmt.Errorf("more entries than ids: %d, than jobs: %d", entries, jobs)
 	}
 	return nil
 }

@@ -255,33 +255,56 @@ func (q *Queue) resyncTree() error {
 	return nil
 }
 
-// readView calls reader with a consistent view of the queue. It uses another goroutine, so that the
-// caller can return when ctx ends. Writers are blocked until reader calls view.tree, whose reads
-// may be slow; after that call, reader must not use the memtables.
-func readView[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (T, error) {
+// readView calls reader with a consistent view of the queue. Writers are blocked until reader calls
+// view.tree, whose reads may be slow; after that call, reader must not use the memtables.
+func readView[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (value T, _ error) {
+	if err := ctx.Err(); err != nil {
+		return value, err
+	}
+	return detached(ctx, func() (value T, _ error) {
+		q.mu.RLock()
+		unlock := sync.OnceFunc(q.mu.RUnlock)
+		defer unlock()
+		err := q.db.View(func(tx *bolt.Tx) error {
+			t, err := openTable(tx)
+			if err != nil {
+				return err
+			}
+			value, err = reader(&view{memtables: q.memtables(), lockedTree: t, tree: func() (*table, error) { unlock(); return t, nil }})
+			return err
+		})
+		return value, err
+	})
+}
+
+// exclusively calls work while it holds the committer.
+func exclusively[T any](ctx context.Context, q *Queue, work func() (T, error)) (none T, _ error) {
+	if err := q.committer.Hold(ctx); err != nil {
+		return none, err
+	}
+	return releasing(ctx, q, work)
+}
+
+// releasing calls work, and then releases the committer, which the caller holds.
+func releasing[T any](ctx context.Context, q *Queue, work func() (T, error)) (T, error) {
+	return detached(ctx, func() (T, error) {
+		defer q.committer.Release()
+		return work()
+	})
+}
+
+// detached calls work in another goroutine, so that the caller can return when ctx ends even if the disk hangs.
+func detached[T any](ctx context.Context, work func() (T, error)) (none T, _ error) {
 	type answer struct {
 		value T
 		err   error
 	}
-	var none T
-	if err := ctx.Err(); err != nil {
-		return none, err
-	}
 	answers := make(chan answer, 1)
 	go func() {
 		var a answer
-		a.err = catchCorruption(func() error {
-			q.mu.RLock()
-			unlock := sync.OnceFunc(q.mu.RUnlock)
-			defer unlock()
-			return q.db.View(func(tx *bolt.Tx) error {
-				t, err := openTable(tx)
-				if err != nil {
-					return err
-				}
-				a.value, err = reader(&view{memtables: q.memtables(), lockedTree: t, tree: func() (*table, error) { unlock(); return t, nil }})
-				return err
-			})
+		a.err = catchCorruption(func() (err error) {
+			a.value, err = work()
+			return err
 		})
 		answers <- a
 	}()

@@ -1,10 +1,7 @@
 package local
 
 import (
-	"bytes"
-	"cmp"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -52,13 +49,30 @@ func (d *draft) put(r *row) {
 	}
 }
 
+// applyPlan adds all of a plan but its cursor. jobs are the encoded bytes of its new entries. An error changes nothing.
+func (d *draft) applyPlan(plan *ledger.Plan, jobs [][]byte) error {
+	if err := d.applyAttachments(plan); err != nil {
+		return err
+	}
+	for i := range plan.Changes {
+		change := &plan.Changes[i]
+		var job []byte
+		if change.Job >= 0 {
+			job = jobs[change.Job]
+		}
+		d.apply(change, job)
+	}
+	return nil
+}
+
 // apply adds one planned change; job is the encoded bytes of a new entry.
 func (d *draft) apply(c *ledger.Change, job []byte) {
 	stored, dead := c.Growth()
 	d.state.stored += stored
 	d.state.dead += dead
+	d.state.countResults(c.ResultGrowth())
 	if c.Forgets() {
-		d.put(&row{Entry: c.Before, deleted: true})
+		d.put(&row{JobRef: c.Before.JobRef, Status: c.Before.Status, deleted: true})
 		return
 	}
 	r := row{Entry: c.After, fresh: c.New()}
@@ -153,73 +167,17 @@ func (d *draft) putWorkers(workers []protocol.Incarnation) {
 	d.workers, d.own.workers, d.changed = workers, workers, true
 }
 
-// expireTombstones deletes up to limit expired tombstones, oldest first, and returns how many.
+// expireTombstones ends up to limit deduplication windows that are over, oldest first, and returns how many.
 func (d *draft) expireTombstones(now time.Time, window time.Duration, limit int) (int, error) {
-	due, last, err := d.expiredInTree(now, window, limit)
+	due, err := d.oldest(byWindow, keyAt(time.Time{}, 0), now.Add(-window).UnixNano(), limit)
 	if err != nil {
 		return 0, err
 	}
-	for _, l := range d.memtables {
-		if l.oldestTombstone.IsZero() || now.Before(l.oldestTombstone.Add(window)) {
-			continue
-		}
-		for r := range l.rows.all {
-			if !r.deleted && r.Expired(now, window) && d.row(r.StoreSeq) == r {
-				due = append(due, r.Entry)
-			}
-		}
+	changes := make([]ledger.Change, len(due))
+	for i, r := range due {
+		changes[i] = ledger.Expire(r.Entry)
 	}
-	slices.SortFunc(due, func(a, b ledger.Entry) int {
-		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.StoreSeq, b.StoreSeq))
-	})
-	if len(due) > max(limit, 0) {
-		due = due[:max(limit, 0)]
-		last = nil
-	}
-	for _, e := range due {
-		d.put(&row{Entry: e, deleted: true})
-	}
-	if len(due) > 0 {
-		d.expiredUpTo = last
-	}
-	return len(due), nil
-}
-
-// expiredInTree returns the tree's oldest expired tombstones that no memtable overrides, and the
-// last key of the aging index that it passed.
-func (d *draft) expiredInTree(now time.Time, window time.Duration, limit int) (due []ledger.Entry, last []byte, err error) {
-	t, err := d.tree()
-	if err != nil {
-		return nil, nil, err
-	}
-	cursor := t.aging.Cursor()
-	for key, _ := cursor.Seek(d.expiryStartKey()); key != nil && len(due) < limit; key, _ = cursor.Next() {
-		e, ok, err := t.entry(key[8:])
-		if err != nil {
-			return nil, nil, err
-		}
-		if !ok || !e.Aging() || !bytes.Equal(agingKey(e), key) {
-			return nil, nil, fmt.Errorf("%w: the window under %x belongs to no tombstone", queue.ErrConflict, key)
-		}
-		if !e.Expired(now, window) {
-			break
-		}
-		last = bytes.Clone(key)
-		if d.row(e.StoreSeq) == nil { // otherwise it is already deleted
-			due = append(due, e)
-		}
-	}
-	return due, last, nil
-}
-
-// expiryStartKey returns the key of the aging index at which the search for expired tombstones resumes.
-func (d *draft) expiryStartKey() (key []byte) {
-	for _, l := range d.memtables {
-		if bytes.Compare(l.expiredUpTo, key) > 0 {
-			key = l.expiredUpTo
-		}
-	}
-	return key
+	return len(changes), d.applyPlan(&ledger.Plan{Changes: changes}, nil)
 }
 
 // allocateStores allocates space for the new jobs among changes, if any, without using the reserve.

@@ -33,15 +33,13 @@ func (d *draft) attach(attachments ...attachment) {
 	d.attachments = append(d.attachments, attachments...)
 }
 
-// applyAttachments adds everything in a plan except its entries. An error changes nothing.
+// applyAttachments adds everything in a plan except its entries, and fits their outcomes into the volume.
+// An error changes nothing.
 func (d *draft) applyAttachments(plan *ledger.Plan) error {
-	if len(plan.Checkpoints)+len(plan.Callbacks)+len(plan.Results)+len(plan.History)+len(plan.Audit) == 0 && !d.endsResults(plan.Changes) {
-		return nil
-	}
 	return d.atomically(func() error {
 		// Data that a full volume may drop comes last. Only the first audit line can fail.
 		for _, step := range [...]func(*ledger.Plan) error{
-			d.endOutputs, d.addCheckpoints, d.addCallbacks, d.addResults, d.addHistory, d.addAudit,
+			d.endOutputs, d.addCheckpoints, d.addCallbacks, d.addOutcomes, d.addHistory, d.addAudit,
 		} {
 			if err := step(plan); err != nil {
 				return err
@@ -51,24 +49,14 @@ func (d *draft) applyAttachments(plan *ledger.Plan) error {
 	})
 }
 
-// endsResults reports whether one of the changes may have to remove a result.
-func (d *draft) endsResults(changes []ledger.Change) bool {
-	for i := 0; i < len(changes) && d.state.results.count > 0; i++ {
-		if changes[i].EndsResult() {
-			return true
-		}
-	}
-	return false
-}
-
-// endOutputs removes the results and the histories that the changes end.
+// endOutputs removes the bodies and the histories that the changes end.
 func (d *draft) endOutputs(plan *ledger.Plan) (err error) {
 	for i := 0; i < len(plan.Changes) && err == nil; i++ {
 		c := &plan.Changes[i]
-		if c.EndsResult() && d.state.results.count > 0 {
-			err = d.removeResultOf(c.After.MessageID)
+		if o := c.Before.Outcome; o != nil && o.BodyNumber != 0 && !c.After.Outcome.HasResult() {
+			d.attach(attachment{attachmentKey: kindResultBody.key(o.BodyNumber)})
 		}
-		if c.EndsHistory() && err == nil {
+		if c.EndsHistory() {
 			err = d.removeHistory(c.After.StoreSeq)
 		}
 	}
@@ -102,35 +90,52 @@ func (d *draft) addCallbacks(plan *ledger.Plan) error {
 	return nil
 }
 
-// addResults returns ErrFull if a result does not fit. After a flush, it omits the result instead.
-func (d *draft) addResults(plan *ledger.Plan) error {
-	for _, r := range plan.Results {
-		if len(r.Body) > 0 {
-			if err := d.allocate(attachmentCost(len(r.Body))); err != nil && !d.flushed {
+// addOutcomes allocates the outcomes of the jobs that a plan confirms. It returns ErrFull if a result does
+// not fit. After a flush, it shortens the outcome instead.
+func (d *draft) addOutcomes(plan *ledger.Plan) error {
+	for i := range plan.Changes {
+		c := &plan.Changes[i]
+		o := c.After.Outcome
+		if o == nil || c.Before.Settled() || c.New() && c.Job < 0 {
+			continue
+		}
+		if err := d.allocate(outcomeCost(o)); err != nil {
+			if o.HasResult() && !d.flushed {
 				return err
-			} else if err != nil {
-				r.Body, r.Omitted = nil, queue.OmittedQueueFull
-				plan.Result.OmittedResults++
 			}
+			o = d.shorten(o, &plan.Result)
+			c.After.Outcome = o
 		}
-		if err := d.removeResultOf(r.MessageID); err != nil {
-			return err
+		if !o.HasResult() {
+			continue
 		}
-		if err := d.allocateFromReserve(attachmentCost(3*len(r.MessageID) + len(r.Submitter) + len(r.ContentType))); err == nil {
-			d.attach(d.state.newResult(r)...)
-		} else if !d.flushed {
-			return err
+		d.state.results.last++
+		if o.BodyNumber != 0 { // no other entry shares a new outcome
+			o.BodyNumber = d.state.results.last
+			d.attach(attachment{kindResultBody.key(o.BodyNumber), o.Result.Body})
+			o.Result.Body = nil
 		}
 	}
 	return nil
 }
 
-func (d *draft) removeResultOf(id string) error {
-	n, head, err := attachmentReader(d.attachment).resultOf(id)
-	if head.MessageID == "" { // a damaged one is left to TrimResults
-		return err
+// shorten gives up the attempt, the body and then all of an outcome, until the rest can be allocated.
+func (d *draft) shorten(o *ledger.Outcome, result *queue.Result) *ledger.Outcome {
+	if !o.HasResult() {
+		return nil
 	}
-	return d.removeResult(n, head)
+	o = o.WithoutAttempt()
+	if o.BodyBytes > 0 {
+		if d.allocate(outcomeCost(o)) == nil {
+			return o
+		}
+		o = o.WithoutBody()
+		result.OmittedResults++
+	}
+	if d.allocateFromReserve(outcomeCost(o)) != nil {
+		return nil
+	}
+	return o
 }
 
 func (d *draft) addHistory(plan *ledger.Plan) error {

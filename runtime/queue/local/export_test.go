@@ -276,3 +276,32 @@ func PunchAllFreePages(q *Queue) error {
 		return err
 	})
 }
+
+// MakeFormat5 turns an import that was not loaded yet into the file of release 0.7: no job has a type, and
+// each tombstone has a key of its own in the index of windows.
+func MakeFormat5(tx *bolt.Tx) error {
+	if err := tx.DeleteBucket(bucketAging); err != nil {
+		return err
+	}
+	if _, err := tx.CreateBucket(bucketAging); err != nil {
+		return err
+	}
+	t, err := openTable(tx)
+	if err != nil {
+		return err
+	}
+	for _, b := range []bucket{rows, dead, tombs} {
+		var entries []ledger.Entry
+		v := view{tree: func() (*table, error) { return t, nil }}
+		t.recordError(v.scan(b, nil, 0, func(e ledger.Entry) (bool, error) { entries = append(entries, e); return true, nil }))
+		for _, e := range entries {
+			e.Details = nil
+			t.put(t.bucket(b), seqKey(e.StoreSeq), encodeEntry(e))
+			if e.Aging() {
+				t.put(t.aging, keyAt(e.Since, e.StoreSeq).bytes(), nil)
+			}
+		}
+	}
+	t.delete(t.meta, keyMigration)
+	return errors.Join(t.failure, SetFormat(tx, 5))
+}

@@ -1,7 +1,6 @@
 package local_test
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
 	"runtime"
@@ -10,27 +9,37 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 )
 
 const (
-	// A day of the simulated clock has dayOfTasks jobs, so from then on one expires for each new one.
-	dayOfTasks    = 1_000_000
+	day           = 24 * time.Hour
 	tasksPerGroup = 250
+	jobsPerTrim   = 1000
 )
 
 // BenchmarkFinishedTasks reports what a task with an ordered id costs from its store to its expiry, on an empty
 // queue and on one that is a day old. Run it with -benchtime 1x.
 func BenchmarkFinishedTasks(b *testing.B) {
-	const measured = 200_000
-	for _, age := range []int{0, dayOfTasks + measured} {
-		b.Run(fmt.Sprint("after ", age), func(b *testing.B) {
+	const tasksPerDay, measured = 1_000_000, 200_000
+	for _, c := range []struct {
+		name     string
+		age      int
+		window   time.Duration
+		logBytes int
+	}{
+		{"empty", 0, day, 0},
+		{"a day old", tasksPerDay + measured, day, 0},
+		{"with logs", tasksPerDay + measured, day, 1000},
+		{"with a window of an hour", tasksPerDay + measured, time.Hour, 0},
+	} {
+		b.Run(c.name, func(b *testing.B) {
 			defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in a sidecar with a small heap
-			f := newTaskLife(b)
-			f.play(age)
+			f := newTaskLife(b, tasksPerDay, c.window)
+			f.log = make([]byte, c.logBytes)
+			f.play(c.age)
 			before := usedSoFar(b)
 			for b.Loop() {
 				f.play(measured)
@@ -41,7 +50,7 @@ func BenchmarkFinishedTasks(b *testing.B) {
 			b.ReportMetric(float64(after.writtenBytes-before.writtenBytes)/jobs, "written-B/job")
 			var file syscall.Stat_t
 			f.must(syscall.Stat(filepath.Join(f.dir, local.FileName), &file))
-			b.ReportMetric(float64(file.Blocks*512)/float64(min(f.cursor, dayOfTasks)), "disk-B/job")
+			b.ReportMetric(float64(file.Blocks*512)/float64(min(f.cursor, tasksPerDay)), "disk-B/job")
 		})
 	}
 }
@@ -52,7 +61,7 @@ type processUsage struct {
 	writtenBytes int64
 }
 
-func usedSoFar(b *testing.B) processUsage {
+func usedSoFar(b testing.TB) processUsage {
 	b.Helper()
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
@@ -66,24 +75,26 @@ func usedSoFar(b *testing.B) processUsage {
 // taskLife makes the writes of a producer that keeps results. Each commit stores one group of jobs, acknowledges
 // the previous one and confirms the one before.
 type taskLife struct {
-	b                    *testing.B
+	b                    testing.TB
+	tasksPerDay          int64
+	window               time.Duration
 	dir                  string
 	queue                *local.Queue
 	epoch                queue.Epoch
-	summaries            *summaries.Keeper
+	log                  []byte
 	cursor               int64
 	stored, acknowledged []queue.JobRef
 }
 
-func newTaskLife(b *testing.B) *taskLife {
+// newTaskLife simulates a clock on which a day has so many jobs. From then on, one expires for each new one.
+func newTaskLife(b testing.TB, tasksPerDay int64, window time.Duration) *taskLife {
 	b.Helper()
-	f := &taskLife{b: b, dir: b.TempDir()}
+	f := &taskLife{b: b, dir: b.TempDir(), tasksPerDay: tasksPerDay, window: window}
 	var err error
-	f.queue, err = local.Open(b.Context(), local.Options{Dir: f.dir, FlowUID: "uid-1", DeduplicationWindow: 24 * time.Hour, Clock: f.now})
+	f.queue, err = local.Open(b.Context(), local.Options{Dir: f.dir, FlowUID: "uid-1", DeduplicationWindow: window, Clock: f.now})
 	f.must(err)
 	b.Cleanup(func() { f.must(f.queue.Close()) })
 	_, _, f.epoch = load(b, f.queue)
-	f.summaries = summaries.NewKeeper(f.queue)
 	return f
 }
 
@@ -94,27 +105,39 @@ func (f *taskLife) must(err error) {
 }
 
 func (f *taskLife) now() time.Time {
-	return time.Unix(1_800_000_000, 0).Add(time.Duration(f.cursor) * (24 * time.Hour / dayOfTasks))
+	return time.Unix(1_800_000_000, 0).Add(time.Duration(f.cursor) * (day / time.Duration(f.tasksPerDay)))
 }
 
 func (f *taskLife) play(jobs int) {
-	const perTrim, perSweep = 1000, 10_000
-	ctx := f.b.Context()
 	for end := f.cursor + int64(jobs); f.cursor < end; {
 		f.commit()
-		if f.cursor%perTrim == 0 {
-			_, err := f.queue.Compact(ctx, f.epoch, perTrim)
-			f.must(err)
-			_, totals, err := f.queue.TrimResults(ctx, f.epoch, queue.ResultBounds{MaxAge: 24 * time.Hour, MaxBytes: 1 << 30}, perTrim)
-			f.must(err)
-			if want := min(f.cursor-2*tasksPerGroup, dayOfTasks); totals.Results < want-perTrim || totals.Results > want+perTrim {
-				f.b.Fatalf("%d results are kept after %d jobs", totals.Results, f.cursor)
-			}
-		}
-		if f.cursor%perSweep == 0 {
-			f.must(f.summaries.Sweep(ctx, f.epoch))
+		if f.cursor%jobsPerTrim == 0 {
+			f.trim()
 		}
 	}
+}
+
+// trim removes the jobs that are older than a day.
+func (f *taskLife) trim() {
+	ctx := f.b.Context()
+	oldest, totals, err := f.queue.ListResults(ctx, queue.ResultInfo{}, 1)
+	f.must(err)
+	if want := min(f.cursor-2*tasksPerGroup, f.tasksPerDay); totals.Results < want-jobsPerTrim || totals.Results > want+2*jobsPerTrim {
+		f.b.Fatalf("%d results are kept after %d jobs", totals.Results, f.cursor)
+	}
+	if f.now().Sub(oldest[0].StoredAt) >= day {
+		oldest, _, err = f.queue.ListResults(ctx, queue.ResultInfo{}, jobsPerTrim)
+		f.must(err)
+	}
+	var due []queue.JobRef
+	for _, r := range oldest {
+		if f.now().Sub(r.StoredAt) >= day {
+			due = append(due, r.JobRef)
+		}
+	}
+	f.must(f.queue.RemoveResults(ctx, f.epoch, due, f.window))
+	_, err = f.queue.Compact(ctx, f.epoch, jobsPerTrim)
+	f.must(err)
 }
 
 func (f *taskLife) commit() {
@@ -134,15 +157,13 @@ func (f *taskLife) commit() {
 	}
 	now := f.now()
 	for _, ref := range batch.Confirms {
-		batch.History = append(batch.History, queue.JobAttempt{JobRef: ref, Number: 1, StartedAt: now, Worker: worker, Outcome: protocol.Confirmed})
+		attempt := queue.JobAttempt{JobRef: ref, Number: 1, StartedAt: now, Worker: worker, Outcome: protocol.Confirmed}
+		attempt.Log.Data = f.log
+		batch.History = append(batch.History, attempt)
 		batch.Results = append(batch.Results, queue.JobResult{JobRef: ref, Output: result})
-		at := summaries.TimeOf(now)
-		f.summaries.Add(summaries.Summary{Seq: ref.StoreSeq, ID: ref.MessageID, Type: "send", Worker: worker, StartedAt: at, EndedAt: at}, true)
 	}
-	f.must(f.summaries.Write(f.b.Context(), f.epoch, batch.Confirms, func(ctx context.Context) error {
-		_, err := f.queue.Apply(ctx, f.epoch, batch)
-		return err
-	}))
+	_, err := f.queue.Apply(f.b.Context(), f.epoch, batch)
+	f.must(err)
 	f.cursor += tasksPerGroup
 	f.stored, f.acknowledged = refs, f.stored
 }

@@ -166,7 +166,7 @@ func (q *Queue) sizeBatch(p *flushBatch, limit int, bytes int64) (n int, expecte
 		case i < 0:
 			expected += q.bytesPerID
 		case i < len(p.rows):
-			expected += q.bytesPerRow + int64(len(p.rows[i].job))
+			expected += q.bytesPerRow + int64(len(p.rows[i].job)+p.rows[i].Outcome.Bytes())
 		case p.attachments[i-len(p.rows)].kind == kindMetadata:
 			expected += q.bytesPerID + int64(len(p.attachments[i-len(p.rows)].value))
 		default:
@@ -191,6 +191,7 @@ func (q *Queue) transact(write func(*table) error) (bytes int64, err error) {
 	}
 	if t.format < Format {
 		t.put(t.meta, keyFormat, seqKey(Format))
+		t.requireMigration()
 	}
 	if err := write(t); err != nil {
 		return 0, err

@@ -86,7 +86,7 @@ func groupWithJobFeatures() *changes {
 	group.state.callbacks = series{floor: 4, last: 6, count: 1}
 	group.attachments = append(
 		group.state.newResult(queue.StoredResult{JobRef: ref, Output: output, Submitter: "ann", StoredAt: at}),
-		attachment{kindHistory.key(300), ledger.AppendAttempt(nil, attempt)},
+		attachment{kindHistory.key(300), ledger.AppendAttempt(nil, &attempt)},
 		attachment{kindCheckpoint.key(300), []byte("half")},
 		attachment{kindCallback.key(6), ledger.AppendCallback(nil, &queue.Callback{Number: 6, JobRef: ref, Status: "confirmed", Key: "key", At: at})},
 		attachment{kindCallback.key(4), nil})
@@ -167,7 +167,28 @@ func TestStoredBytesOfMetadataStay(t *testing.T) {
 	}
 }
 
+func groupWithOutcome() *changes {
+	outcome := &ledger.Outcome{Result: queue.StoredResult{StoredAt: time.Unix(1_700_000_000, 5).UTC()}, BodyBytes: 2000, BodyNumber: 9}
+	return &changes{rows: []row{{MessageID: "id", StoreSeq: 300, Status: ledger.Confirmed, Details: &ledger.Details{Type: "t"}, Outcome: outcome}}}
+}
+
+// These bytes came with format 6.
+func TestStoredBytesOfOutcomesStay(t *testing.T) {
+	entry := groupWithOutcome().rows[0].Entry
+	stored := golden(t, "the entry", encodeEntry(entry),
+		"030680000000000000008000000000000000000000000000000000000000000000000000000000000000000000000000"+
+			"000000000002696400210200800000000000000000000000000000d00f0917979cfe362a0005000000000005000080017402215e90")
+	if got, err := decodeEntry(seqKey(entry.StoreSeq), stored); err != nil || !cmp.Equal(entry, got) {
+		t.Errorf("the entry is read as %+v, error %v", got, err)
+	}
+	golden(t, "the key of a time", timeKey{5, 256}.bytes(), "80000000000000050000000000000100")
+	if want := [timeIndexes]string{"aging", "result-times"}; timeIndexBuckets != want {
+		t.Errorf("the buckets are %q, want %q", timeIndexBuckets, want)
+	}
+}
+
 func FuzzDecodeChanges(f *testing.F) {
+	f.Add(appendChanges(nil, groupWithOutcome()))
 	f.Add(appendChanges(nil, groupWithJobFeatures()))
 	f.Add(appendChanges(nil, groupWithMetadata()))
 	f.Add(encodeSlots([]detailsSlot{{details: &ledger.Details{Submitter: "ann"}}}))

@@ -181,6 +181,7 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 			t.addAttachment(attachment{kindCheckpoint.key(r.StoreSeq), imported.Job.Checkpoint})
 			t.addAttachment(attachment{kindHistory.key(r.StoreSeq), ledger.AppendHistory(nil, imported.History)})
 		}
+		t.writeIndexes()
 		return ids.add(refs)
 	})
 }
@@ -251,6 +252,7 @@ func (st *stagedTree) copyMeta(current *bolt.Tx) error {
 			return t.meta.Put(key, value)
 		})
 		t.put(t.meta, keyState, encodeState(keyState, st.state))
+		t.requireMigration()
 		return err
 	})
 }

@@ -30,13 +30,13 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails
 	details, err := readView(ctx, q, func(v *view) (queue.JobDetails, error) {
 		v = v.locked()
 		e, ok, err := v.ByID(messageID)
-		if !ok || err != nil {
+		if !ok || err != nil || e.Forgotten() {
 			return queue.JobDetails{}, err
 		}
 		read := attachmentReader(v.attachment)
 		return queue.JobDetails{
 			JobInfo: e.Info(), Submitter: e.Details.Value().Submitter,
-			History: read.history(e.StoreSeq), CheckpointBytes: len(read.checkpoint(&e)),
+			History: e.History(read.history(e.StoreSeq)), CheckpointBytes: len(read.checkpoint(&e)),
 		}, nil
 	})
 	return details, details.MessageID != "", err

@@ -16,6 +16,9 @@ const loadChunk = 1024
 // Load implements queue.WorkQueue. No commit happens between the first row and the new epoch, and the rows are checked against
 // the index and the counters on the way.
 func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
+	if err := q.migrate(ctx); err != nil {
+		return queue.State{}, 0, err
+	}
 	if err := q.committer.Hold(ctx); err != nil {
 		return queue.State{}, 0, err
 	}
@@ -24,8 +27,8 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	if err == nil {
 		deadKeys, err = readView(ctx, q, (*view).deadKeys)
 	}
-	if err == nil && q.guard != nil {
-		err = q.guard.Admit(q.position())
+	if err == nil {
+		err = q.admit()
 	}
 	if err != nil {
 		q.committer.Release()
@@ -36,6 +39,14 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 		state.DeadKeys = deadKeys
 	}
 	return state, epoch, err
+}
+
+// admit asks the guard whether the queue may be loaded. The caller holds the committer.
+func (q *Queue) admit() error {
+	if q.guard == nil {
+		return nil
+	}
+	return q.guard.Admit(q.position())
 }
 
 func (v *view) deadKeys() (keys []queue.DeadKey, err error) {
@@ -105,40 +116,25 @@ func (v *view) checkIndex(changed []row, e ledger.Entry) error {
 	return nil
 }
 
-// takeOwnership commits the next epoch and then releases the committer. It uses another goroutine,
-// so that the caller can return when ctx ends.
+// takeOwnership commits the next epoch and then releases the committer.
 func (q *Queue) takeOwnership(ctx context.Context, owner string) (queue.State, queue.Epoch, error) {
-	type answer struct {
-		state queue.State
-		epoch queue.Epoch
-		err   error
-	}
-	answers := make(chan answer, 1)
-	go func() {
-		var a answer
-		var refused error
-		a.err = q.update(func(d *draft) {
-			if a.state, refused = d.issueEpoch(owner, q.random); refused == nil {
-				a.epoch = d.state.epoch
-				a.state.Format = Format
+	var epoch queue.Epoch
+	state, err := releasing(ctx, q, func() (state queue.State, refused error) {
+		err := q.update(func(d *draft) {
+			if state, refused = d.issueEpoch(owner, q.random); refused == nil {
+				epoch = d.state.epoch
+				state.Format = Format
 			}
 		})
-		if a.err == nil && a.epoch == 1 {
+		if err == nil && epoch == 1 {
 			// A tree that holds no group yet cannot tell its own journal from an erased one. If this
 			// fails, the journal still has the group.
 			_ = q.flushAll()
 		}
-		q.committer.Release()
-		a.err = errors.Join(a.err, refused)
-		answers <- a
-	}()
-	select {
-	case a := <-answers:
-		if a.err != nil {
-			return queue.State{}, 0, a.err
-		}
-		return a.state, a.epoch, nil
-	case <-ctx.Done():
-		return queue.State{}, 0, ctx.Err()
+		return state, errors.Join(err, refused)
+	})
+	if err != nil {
+		return queue.State{}, 0, err
 	}
+	return state, epoch, nil
 }

@@ -35,7 +35,7 @@ var (
 const (
 	// Format is the version of the data that this build writes. It reads every format from oldestFormat
 	// on. It refuses any other with queue.ErrUnsupportedFormat, and leaves the data as they are.
-	Format = 5
+	Format = 6
 	// oldestFormat is that of the first release.
 	oldestFormat = 2
 

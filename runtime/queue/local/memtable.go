@@ -24,12 +24,11 @@ type memtable struct {
 	secret          *queue.Secret // nil if unchanged
 	workers         []protocol.Incarnation
 	audit           []queue.AuditLine
-	groups          int       // number of groups added
-	cost            int64     // bounds the space that the changes need in the tree
-	replayed        bool      // rebuilt from the journal, which does not record row.fresh
-	heapBytes       int64     // estimates the memory that the memtable holds
-	oldestTombstone time.Time // earliest start of a deduplication window; zero if there is none
-	expiredUpTo     []byte    // the tree's tombstones are deleted up to this key of the aging index
+	groups          int                    // number of groups added
+	cost            int64                  // bounds the space that the changes need in the tree
+	replayed        bool                   // rebuilt from the journal, which does not record row.fresh
+	heapBytes       int64                  // estimates the memory that the memtable holds
+	oldest          [timeIndexes]time.Time // the earliest time that a row has had in each index, or zero
 }
 
 // row is the complete new version of a changed entry.
@@ -40,9 +39,10 @@ type row struct {
 	fresh   bool   // the entry is not in the tree
 }
 
-// The memory of a row and of an attachment, with their indexes but without their texts and values.
+// The memory of a row, an outcome and an attachment, with their indexes but without their texts and values.
 const (
 	rowHeap        = 288
+	outcomeHeap    = 448
 	attachmentHeap = 96
 )
 
@@ -66,10 +66,15 @@ func (m *memtable) put(r *row) {
 		}
 	}
 	m.heapBytes += int64(len(job) + len(r.Reason) - len(at.job) - len(at.Reason))
+	if r.Outcome != nil && r.Outcome != at.Outcome {
+		m.heapBytes += outcomeHeap + int64(r.Outcome.Bytes())
+	}
 	*at = *r
 	at.fresh, at.job = fresh, job
-	if r.Aging() && !r.deleted && (m.oldestTombstone.IsZero() || r.Since.Before(m.oldestTombstone)) {
-		m.oldestTombstone = r.Since
+	for x, oldest := range m.oldest {
+		if at := timeIndex(x).timeOf(r); !at.IsZero() && (oldest.IsZero() || at.Before(oldest)) {
+			m.oldest[x] = at
+		}
 	}
 }
 
@@ -99,13 +104,12 @@ func (r *row) ended() bool { return r.deleted || r.Settled() }
 
 // changes is the write set of one group, and the content of its journal record.
 type changes struct {
-	rows        []row
-	state       state
-	secret      *queue.Secret
-	workers     []protocol.Incarnation
-	audit       []queue.AuditLine
-	cost        int64
-	expiredUpTo []byte
+	rows    []row
+	state   state
+	secret  *queue.Secret
+	workers []protocol.Incarnation
+	audit   []queue.AuditLine
+	cost    int64
 
 	attachments []attachment
 	metadata    []attachment // apart from the others, because it has its own row in the journal
@@ -125,9 +129,6 @@ func (m *memtable) add(c *changes) {
 	}
 	if c.workers != nil {
 		m.workers = c.workers
-	}
-	if c.expiredUpTo != nil {
-		m.expiredUpTo = c.expiredUpTo
 	}
 }
 

@@ -63,16 +63,6 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 	return q.WriteMetadata(ctx, epoch, changes[half:], nil)
 }
 
-// addSummaries leaves out those that do not fit. It must follow every step of an operation that can fail.
-func (d *draft) addSummaries(summaries []queue.Metadata) {
-	for _, m := range summaries {
-		if d.allocate(metadataCost(m)) != nil {
-			return
-		}
-		d.metadata = append(d.metadata, attachment{metadataKey(m.Key), m.Value})
-	}
-}
-
 // addCallbacksAndAllocate allocates the space of the callbacks and cost bytes more.
 func (d *draft) addCallbacksAndAllocate(callbacks []queue.Callback, cost int64) error {
 	for _, c := range callbacks {

@@ -1,18 +1,15 @@
 package local_test
 
 import (
-	"context"
 	"errors"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/workpulling/workpulling/internal/testkit"
-	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
@@ -61,69 +58,6 @@ func TestACallbackWithMetadataSurvivesACrash(t *testing.T) {
 	must(t, q.Export(t.Context(), got.read))
 	if len(got.Callbacks) != 1 || len(got.Metadata) != 1 {
 		t.Errorf("after a crash: callbacks %v, metadata %v", got.Callbacks, got.Metadata)
-	}
-}
-
-// withSummaries offers a summary for each of the first jobs of a spaceFlow.
-func withSummaries(ctx context.Context, jobs int64) (_ context.Context, refs []queue.JobRef) {
-	var offered []summaries.Summary
-	for i := range jobs {
-		refs = append(refs, randomRef(i+1))
-		offered = append(offered, summaries.Summary{Seq: i + 1, ID: refs[i].MessageID, Type: strings.Repeat("t", 256)})
-	}
-	ctx, _ = summaries.With(ctx, offered)
-	return ctx, refs
-}
-
-func TestSummariesOfEndedJobsSurviveACrash(t *testing.T) {
-	testkit.Long(t)
-	dir := t.TempDir()
-	f := newSpaceFlow(t, local.Options{Dir: dir})
-	must(t, f.store(3, 100))
-	ctx, refs := withSummaries(t.Context(), 3)
-	_, err := f.q.Apply(ctx, f.epoch, queue.Batch{Confirms: refs[:1], DeadLetters: []queue.DeadLetterRequest{{JobRef: refs[1]}, {JobRef: refs[2]}}})
-	must(t, err)
-	must(t, f.q.Drop(ctx, f.epoch, refs[1], "test"))
-	q := open(t, readFileSet(dir).write(t))
-	if stored, err := q.ListMetadata(t.Context(), "", "z", 10); len(stored) != 2 {
-		t.Errorf("%d summaries, want 2; error %v", len(stored), err)
-	}
-}
-
-func TestSummariesLargerThanTheJournalAreDroppedOnAFullDisk(t *testing.T) {
-	const jobs = 1200
-	f := newSpaceFlow(t, local.Hasty(local.Options{Dir: t.TempDir()}, 10_000))
-	must(t, f.store(jobs, 10))
-	must(t, local.Drain(f.q))
-	local.SetTreeGate(f.q, func() error { return syscall.ENOSPC })
-	ctx, refs := withSummaries(t.Context(), jobs)
-	_, err := f.q.Apply(ctx, f.epoch, queue.Batch{Confirms: refs})
-	local.SetTreeGate(f.q, nil)
-	must(t, err)
-	if state, _, err := f.q.Lookup(t.Context(), refs[0].MessageID); state.Status != queue.StatusConfirmed {
-		t.Errorf("the job is %q, want it confirmed; error %v", state.Status, err)
-	}
-	if stored, err := f.q.ListMetadata(t.Context(), "", "z", 10); len(stored) != 0 || err != nil {
-		t.Errorf("%d summaries, want none; error %v", len(stored), err)
-	}
-}
-
-func TestAFullVolumeDropsSummariesAndEndsJobs(t *testing.T) {
-	t.Parallel()
-	const jobs = 2000
-	dir := smallVolume(t, 20)
-	f := newSpaceFlow(t, local.Hasty(local.Options{Dir: filepath.Join(dir, "queue")}, 10_000))
-	must(t, f.store(jobs, 100))
-	defer queuetest.Fill(t, dir)()
-	var err error
-	for err == nil {
-		err = f.store(50, 1000)
-	}
-	ctx, refs := withSummaries(t.Context(), jobs)
-	_, err = f.q.Apply(ctx, f.epoch, queue.Batch{Confirms: refs})
-	must(t, err)
-	if stored, err := f.q.ListMetadata(t.Context(), "", "z", jobs); len(stored) == jobs || err != nil {
-		t.Errorf("%d summaries are stored, want fewer; error %v", len(stored), err)
 	}
 }
 

@@ -24,7 +24,7 @@ func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, err
 func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, bool, error) {
 	found, err := readView(ctx, q, func(v *view) (*ledger.Entry, error) {
 		e, ok, err := v.ByID(messageID)
-		if !ok {
+		if !ok || e.Forgotten() {
 			return nil, err
 		}
 		return &e, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -78,7 +79,7 @@ func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Option
 	return t.checkIndexes(ctx, q.memtables())
 }
 
-// checkIndexes compares the indexes of ids and windows, which have no checksums, with the entries.
+// checkIndexes compares the indexes of ids and times, which have no checksums, with the entries.
 // Sums of hashes do that in sequential reads and constant memory. It skips the ids of the memtables, which
 // reach the tree before their entries.
 func (t *table) checkIndexes(ctx context.Context, memtables []*memtable) error {
@@ -96,8 +97,10 @@ func (t *table) checkIndexes(ctx context.Context, memtables []*memtable) error {
 		if err := t.bucket(b).ForEach(func(key, record []byte) error {
 			e, err := t.decode(b, key, record)
 			balance += hash(e.MessageID, key)
-			if e.Aging() {
-				balance += hash(string(agingKey(e)), nil)
+			for x := range timeIndexes {
+				if at := x.timeOf(&row{Entry: e}); !at.IsZero() {
+					balance += maphash.Comparable(seed, keyAt(at, e.StoreSeq)) * uint64(2*x+1)
+				}
 			}
 			return cmp.Or(err, ctx.Err())
 		}); err != nil {
@@ -108,7 +111,13 @@ func (t *table) checkIndexes(ctx context.Context, memtables []*memtable) error {
 		balance -= hash(string(key), value)
 		return ctx.Err()
 	}
-	if err := cmp.Or(t.ids.ForEach(subtract), t.aging.ForEach(subtract)); err != nil || balance == 0 {
+	for x := range timeIndexes {
+		for key := range t.timeKeys(x, math.MinInt64) {
+			pages.spend(t.meta.Tx(), 0)
+			balance -= maphash.Comparable(seed, key) * uint64(2*x+1)
+		}
+	}
+	if err := t.ids.ForEach(subtract); err != nil || balance == 0 {
 		return err
 	}
 	return fmt.Errorf("%w: the indexes of %s do not match its jobs", queue.ErrConflict, fileName)

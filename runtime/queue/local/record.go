@@ -54,10 +54,21 @@ func keySeq(key []byte) int64 {
 const (
 	flagAccepted = 1 << iota
 	flagDetails
+	flagOutcome
 )
 
 // entryBytes estimates the encoded size of an entry.
-func entryBytes(e *ledger.Entry) int { return 68 + len(e.MessageID) + len(e.Reason) }
+func entryBytes(e *ledger.Entry) int {
+	const entryFields, detailsFields, outcomeFields = 68, 32, 64
+	bytes := entryFields + len(e.MessageID) + len(e.Reason)
+	if d := e.Details; d != nil {
+		bytes += detailsFields + len(d.Schedule.Key) + len(d.Type) + len(d.Submitter)
+	}
+	if e.Outcome != nil {
+		bytes += outcomeFields + e.Outcome.Bytes()
+	}
+	return bytes
+}
 
 // sealEntry encodes the record of an entry into an empty buffer.
 func sealEntry(b, key []byte, e *ledger.Entry) []byte {
@@ -75,6 +86,9 @@ func appendEntry(b []byte, e *ledger.Entry) []byte {
 	if e.Accepted {
 		flags |= flagAccepted
 	}
+	if e.Outcome != nil {
+		flags |= flagOutcome
+	}
 	b = append(b, byte(e.Status), flags)
 	b = codec.AppendTime(b, e.StoredAt)
 	b = codec.AppendTime(b, e.Since)
@@ -83,7 +97,11 @@ func appendEntry(b []byte, e *ledger.Entry) []byte {
 	b = binary.AppendUvarint(b, uint64(e.PayloadBytes))
 	b = append(b, e.Digest[:]...)
 	b = codec.AppendText(b, e.MessageID)
-	return codec.AppendText(b, e.Reason)
+	b = codec.AppendText(b, e.Reason)
+	if e.Outcome != nil {
+		b = insertLength(ledger.AppendOutcome(b, e.Outcome), len(b))
+	}
+	return b
 }
 
 func decodeEntry(key, record []byte) (ledger.Entry, error) {
@@ -114,10 +132,15 @@ func (r *reader) entry() ledger.Entry {
 	e.Attempts, e.Uncounted, e.PayloadBytes = r.Count(), r.Count(), r.Count()
 	copy(e.Digest[:], r.Bytes(len(e.Digest)))
 	e.MessageID, e.Reason = r.Text(), r.Text()
+	if flags&flagOutcome != 0 {
+		var err error
+		e.Outcome, err = ledger.DecodeOutcome(r.Bytes(r.Count()))
+		r.Failed = r.Failed || err != nil || !e.Settled()
+	}
 	if flags&flagDetails != 0 {
 		e.Details = r.details()
 	}
-	r.Failed = r.Failed || flags&^(flagAccepted|flagDetails) != 0
+	r.Failed = r.Failed || flags&^(flagAccepted|flagDetails|flagOutcome) != 0
 	return e
 }
 

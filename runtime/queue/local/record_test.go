@@ -147,7 +147,7 @@ func FuzzDecode(f *testing.F) {
 func TestAgingKeysSortByTime(t *testing.T) {
 	var last []byte
 	for _, nanos := range []int64{math.MinInt64 + 1, -2, -1, 0, 1, math.MaxInt64} {
-		key := agingKey(ledger.Entry{StoreSeq: 1, Since: time.Unix(0, nanos)})
+		key := keyAt(time.Unix(0, nanos), 1).bytes()
 		if bytes.Compare(last, key) >= 0 {
 			t.Errorf("the key of %d ns does not sort behind the one before", nanos)
 		}

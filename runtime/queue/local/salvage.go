@@ -307,10 +307,11 @@ func (s *salvage) snapshot(ctx context.Context) queue.Snapshot {
 			newest[e.MessageID], cursor = max(newest[e.MessageID], seq), max(cursor, seq)
 		}
 	}
+	seqs := slices.Sorted(maps.Values(newest))
 	audit := slices.SortedFunc(maps.Values(s.audit), func(a, b queue.AuditLine) int { return cmp.Compare(a.Number, b.Number) })
 	records := func(yield func(queue.Record, error) bool) {
 		unfinished, damaged := int64(0), 0
-		for _, seq := range slices.Sorted(maps.Values(newest)) {
+		for _, seq := range seqs {
 			e, job := s.entries[seq], protocol.Job{}
 			if !e.Settled() {
 				unfinished++
@@ -335,6 +336,7 @@ func (s *salvage) snapshot(ctx context.Context) queue.Snapshot {
 	}
 	snapshot := queue.Snapshot{Cursor: cursor, Audit: audit[max(len(audit)-queue.MaxAuditLines, 0):], Records: records}
 	snapshot.Metadata = s.metadata(ctx)
-	s.addOutcomes(ctx, &snapshot)
+	snapshot.Results = s.results(ctx, seqs, cursor)
+	s.addCallbacks(ctx, &snapshot)
 	return snapshot
 }

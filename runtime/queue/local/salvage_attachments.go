@@ -85,23 +85,32 @@ func (s *salvage) metadata(ctx context.Context) iter.Seq2[queue.Metadata, error]
 	}
 }
 
-// addOutcomes adds the results and callbacks to a snapshot, and reports those that are lost.
-func (s *salvage) addOutcomes(ctx context.Context, snapshot *queue.Snapshot) {
-	read, newest := attachmentReader(s.attachment), map[string]int64{}
-	for _, n := range s.numbers(kindResult) {
-		if head, _ := read.resultHead(n); head.Validate(snapshot.Cursor) == nil {
-			newest[head.MessageID] = n
-		}
-	}
-	snapshot.Results = func(yield func(queue.StoredResult, error) bool) {
-		lost := s.state.results.count - int64(len(newest))
-		for _, n := range slices.Sorted(maps.Values(newest)) {
-			head, _ := read.resultHead(n)
-			result, _ := read.result(n, head)
-			if result.Omitted != head.Omitted {
-				lost++
+// results yields those of the entries with the given sequences and the loose ones, and reports how many are lost.
+func (s *salvage) results(ctx context.Context, seqs []int64, cursor int64) iter.Seq2[queue.StoredResult, error] {
+	return func(yield func(queue.StoredResult, error) bool) {
+		read, lost := attachmentReader(s.attachment), s.state.results.count
+		found := map[string]bool{}
+		emit := func(result queue.StoredResult, stored queue.Omission) (more bool) {
+			if result.Validate(cursor) != nil || found[result.MessageID] {
+				return true
 			}
-			if err := ctx.Err(); !yield(result, err) || err != nil {
+			found[result.MessageID] = true
+			if result.Omitted == stored {
+				lost--
+			}
+			err := ctx.Err()
+			return yield(result, err) && err == nil
+		}
+		for _, seq := range seqs {
+			if e := s.entries[seq]; e.Outcome.HasResult() {
+				if result, _ := read.result(e, true); !emit(result, e.Outcome.Result.Omitted) {
+					return
+				}
+			}
+		}
+		for _, n := range slices.Backward(s.numbers(kindResult)) {
+			head, _ := read.resultHead(n)
+			if result, _ := read.looseResult(n, head); !emit(result, head.Omitted) {
 				return
 			}
 		}
@@ -109,6 +118,11 @@ func (s *salvage) addOutcomes(ctx context.Context, snapshot *queue.Snapshot) {
 			s.reportf("%d results are lost.", lost)
 		}
 	}
+}
+
+// addCallbacks adds the callbacks to a snapshot, and reports those that are lost.
+func (s *salvage) addCallbacks(ctx context.Context, snapshot *queue.Snapshot) {
+	read := attachmentReader(s.attachment)
 	numbers := s.numbers(kindCallback)
 	snapshot.LastCallback = slices.Max(append([]int64{s.state.callbacks.last}, numbers...))
 	snapshot.Callbacks = func(yield func(queue.Callback, error) bool) {

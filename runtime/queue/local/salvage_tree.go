@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -48,6 +49,7 @@ func (r *treeRecords) add(key, value []byte, offset int64) bool {
 		r.parts[partID(key)] = fileRange{offset, int64(len(value))}
 	case attached && len(fields) > 0: // a worker's record has no fields
 		r.attached[string(key)] = fileRange{offset, int64(len(value))}
+	case bytes.Equal(key, keyMigration):
 	case bytes.Equal(key, keyState):
 		if s, err := decodeState(key, value); err == nil && (r.state == nil || s.cursor > r.state.cursor) {
 			r.state = &s
@@ -182,7 +184,7 @@ func (s *treeScanner) walkElements(ctx context.Context, bucket string, p page, o
 			s.ids[keySeq(value)] = string(key)
 		case bucket == string(bucketMeta) && bytes.Equal(key, keyFormat):
 			s.format = uint64(keySeq(value))
-		case bucket == string(bucketAging), bytes.Equal(key, keyFlow): // no checksum, and not needed
+		case slices.Contains(timeIndexBuckets[:], bucket), bytes.Equal(key, keyFlow): // no checksum, and not needed
 		case !s.live.add(key, value, at):
 			s.intact[bucket] = false
 		}

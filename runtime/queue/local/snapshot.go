@@ -71,6 +71,7 @@ type snapshot struct {
 	audit    []queue.AuditLine
 	view     *view // has only the attachments of the memtables
 	entries  *mergedScan
+	settled  *mergedScan // for the results
 	metadata *metadataScan
 	pages    pageBudget
 
@@ -109,6 +110,9 @@ func (s *snapshot) open(q *Queue) (err error) {
 	if s.metadata, err = v.scanMetadata("", aboveAllKeys); err != nil {
 		return err
 	}
+	if s.settled, err = v.merge([]bucket{tombs}, s.changed, 0); err != nil {
+		return err
+	}
 	s.entries, err = v.merge([]bucket{rows, tombs, dead}, s.changed, 0)
 	return err
 }
@@ -129,7 +133,7 @@ func (s *snapshot) nextRecord(record *queue.Record) (bool, error) {
 func (read attachmentReader) record(e *ledger.Entry, job protocol.Job) queue.Record {
 	job.Checkpoint = read.checkpoint(e)
 	record := e.Record(job)
-	record.History = read.history(e.StoreSeq)
+	record.History = e.History(read.history(e.StoreSeq))
 	return record
 }
 
@@ -139,22 +143,36 @@ func (s *snapshot) nextMetadata(m *queue.Metadata) (bool, error) {
 	return ok, nil
 }
 
-// nextResult skips what ReadResult would not find.
+// nextResult yields the results of the entries, and then the loose ones.
 func (s *snapshot) nextResult(result *queue.StoredResult) (bool, error) {
-	for read := attachmentReader(s.view.attachment); ; {
+	read := attachmentReader(s.view.attachment)
+	for s.state.results.count > 0 {
+		e, err := s.settled.next()
+		if err != nil {
+			return false, err
+		}
+		if e.StoreSeq == 0 {
+			break
+		}
+		s.pages.spend(s.tx, int(e.ResultInfo().Bytes))
+		if e.Outcome.HasResult() {
+			*result, err = read.result(&e, true)
+			return true, err
+		}
+	}
+	for {
 		n, err := s.view.nextNumber(kindResult, &s.state.outcomes, s.result)
 		if n == 0 {
 			return false, err
 		}
 		s.result = n
-		head, headErr := read.resultHead(n)
-		indexed, err := read.resultNumber(head.MessageID)
-		if err := errors.Join(headErr, err); err != nil {
+		head, err := read.indexedHead(n)
+		if err != nil {
 			return false, err
 		}
 		s.pages.spend(s.tx, head.bodyBytes)
-		if indexed == n {
-			*result, err = read.result(n, head)
+		if head.MessageID != "" {
+			*result, err = read.looseResult(n, head)
 			return true, err
 		}
 	}
@@ -194,8 +212,10 @@ func (s *snapshot) close(cause error) {
 		return
 	}
 	s.closed = cause
-	if s.entries != nil {
-		s.entries.stop()
+	for _, scan := range []*mergedScan{s.entries, s.settled} {
+		if scan != nil {
+			scan.stop()
+		}
 	}
 	_ = s.tx.Rollback()
 }

@@ -207,6 +207,16 @@ func reserve(s state) int64 {
 // attachmentCost bounds what the tree grows by for an attachment of so many bytes.
 func attachmentCost(bytes int) int64 { return int64(bytes)*7/6 + 512 }
 
+// outcomeCost bounds what the tree grows by for an outcome. A third of a page of large entries can be unused.
+func outcomeCost(o *ledger.Outcome) int64 {
+	const fields = 128 // with the job's keys in the indexes of times
+	cost := int64(fields+o.Bytes()) * 3 / 2
+	if o.BodyNumber != 0 {
+		cost += attachmentCost(o.BodyBytes)
+	}
+	return cost
+}
+
 // metadataCost estimates what the tree grows by for a value. Keys come in any order, so half of a page
 // can be unused.
 func metadataCost(m queue.Metadata) int64 {
@@ -227,7 +237,7 @@ func jobCost(e *ledger.Entry, bytes int) int64 {
 	cost := bytes/partBytes*pageBytes/2 + min(pageBytes/2, last*pageBytes/(pageBytes-last))
 	cost += entryExtra + len(e.MessageID) + 2*(indexExtra+len(e.MessageID)) // half of the index can be unused
 	if d := e.Details; d != nil {
-		cost += len(d.Submitter) + len(d.Schedule.Key)
+		cost += len(d.Submitter) + len(d.Schedule.Key) + len(d.Type)
 	}
 	return int64(cost + cost/32) // with the branch pages
 }

@@ -17,13 +17,13 @@ import (
 // listing dead letters scans no stored jobs. All keys except ids sort by sequence or time, so most
 // writes append.
 var (
-	bucketMeta  = []byte("meta")  // format, flow, name, state, journal, secret
+	bucketMeta  = []byte("meta")  // format, flow, name, state, journal, secret, migration
 	bucketIDs   = []byte("ids")   // message id → sequence
 	bucketRows  = []byte("rows")  // sequence → entry, stored
 	bucketDead  = []byte("dead")  // sequence → entry, dead-lettered
-	bucketTombs = []byte("tombs") // sequence → entry, confirmed or dropped
+	bucketTombs = []byte("tombs") // sequence → entry, settled
 	bucketJobs  = []byte("jobs")  // sequence, part → headers and payload, of stored and dead-lettered entries
-	bucketAging = []byte("aging") // start of the window, sequence → nothing
+	bucketAging = []byte("aging") // see timeIndex
 	bucketAudit = []byte("audit") // number → audit line
 	buckets     = [][]byte{bucketMeta, bucketIDs, bucketRows, bucketDead, bucketTombs, bucketJobs, bucketAging, bucketAudit}
 
@@ -36,6 +36,8 @@ var (
 	keyState   = []byte("state")
 	keyJournal = []byte("journal")
 	keySecret  = []byte("secret")
+	// keyMigration exists while the tree may have parts of an earlier format.
+	keyMigration = []byte("migration")
 )
 
 // bucket identifies one of the three buckets that hold entries.
@@ -107,6 +109,7 @@ type table struct {
 		opened bool
 	}
 	details detailsBlock
+	edits   [timeIndexes]map[timeKey]*blockEdit
 
 	readers map[*bolt.Bucket]*bucketReader // for get
 	key     []byte                         // used again for each key; bbolt copies those that it keeps
@@ -265,13 +268,14 @@ func (t *table) write(p flushBatch, cursor int64, maxDeleted int) (n int, err er
 		}
 	}
 	t.flushDetails()
+	t.writeIndexes()
 	for ; n < p.len() && t.deletedBytes < maxDeleted; n++ {
 		t.putAttachment(p.attachments[n-firstAttachment])
 	}
 	return n, t.failure
 }
 
-// writeEntry writes one row, without updating the id index.
+// writeEntry writes one row, without updating the id index. writeIndexes must follow.
 func (t *table) writeEntry(r *row) (err error) {
 	var known bool
 	key := t.seqKey(r.StoreSeq)
@@ -281,7 +285,8 @@ func (t *table) writeEntry(r *row) (err error) {
 			return err
 		}
 	}
-	if known && (r.deleted || bucketOf(before.Status) != bucketOf(r.Status)) {
+	shrinks := before.Outcome.Bytes() > r.Outcome.Bytes() // only a deletion makes bbolt merge pages
+	if known && (r.deleted || shrinks || bucketOf(before.Status) != bucketOf(r.Status)) {
 		t.delete(t.bucket(bucketOf(before.Status)), key)
 	}
 	for _, k := range jobKinds {
@@ -301,12 +306,7 @@ func (t *table) writeEntry(r *row) (err error) {
 	case known && ended && !before.Settled():
 		t.deleteParts(t.jobs, key, before.PayloadBytes)
 	}
-	aged, ages := known && before.Aging(), r.Aging() && !r.deleted
-	if aged && !ages {
-		t.delete(t.aging, appendAgingKey(t.buffer(agingKeyBytes), &before))
-	} else if ages && !aged {
-		t.put(t.aging, appendAgingKey(t.buffer(agingKeyBytes), &r.Entry), nil)
-	}
+	t.reindex(&row{Entry: before}, r)
 	return nil
 }
 
@@ -360,16 +360,6 @@ func (t *table) writeState(l *memtable) error {
 func (t *table) finishFlush(l *memtable, layout journalLayout, mark journalMark) error {
 	t.put(t.meta, keyJournal, encodeJournal(keyJournal, layout, mark))
 	return t.writeState(l)
-}
-
-// agingKey sorts by the start of the window; flipping the sign bit makes times before 1970 sort first.
-func agingKey(e ledger.Entry) []byte { return appendAgingKey(nil, &e) }
-
-const agingKeyBytes = 16
-
-func appendAgingKey(b []byte, e *ledger.Entry) []byte {
-	b = binary.BigEndian.AppendUint64(b, uint64(e.Since.UnixNano())^(1<<63))
-	return binary.BigEndian.AppendUint64(b, uint64(e.StoreSeq))
 }
 
 // buffer returns an empty slice with room for so many bytes.

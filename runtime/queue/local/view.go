@@ -32,12 +32,20 @@ func (v *view) row(seq int64) *row {
 	return nil
 }
 
-// ByID implements ledger.View.
-func (v *view) ByID(id string) (ledger.Entry, bool, error) {
+// rowOf is row for an id.
+func (v *view) rowOf(id string) *row {
 	for _, l := range v.memtables {
 		if r := l.ids[id]; r != nil {
-			return r.Entry, !r.deleted, nil
+			return r
 		}
+	}
+	return nil
+}
+
+// ByID implements ledger.View.
+func (v *view) ByID(id string) (ledger.Entry, bool, error) {
+	if r := v.rowOf(id); r != nil {
+		return r.Entry, !r.deleted, nil
 	}
 	t, err := v.tree()
 	if err != nil {

@@ -2,27 +2,14 @@ package local
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// Apply implements queue.WorkQueue.
+// Apply implements queue.WorkQueue. It encodes the jobs first, so that the commit does not use the caller's memory.
 func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
-	commit := summaries.Take(ctx)
-	result, err := q.apply(ctx, epoch, batch, commit)
-	if commit != nil && outOfSpace(err) && !errors.Is(err, queue.ErrFull) {
-		// Summaries can make a write too large for the journal, and it then needs more free pages.
-		return q.apply(ctx, epoch, batch, nil)
-	}
-	return result, err
-}
-
-// apply encodes the jobs first, so that the commit does not use the caller's memory.
-func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch, commit *summaries.Commit) (queue.Result, error) {
 	checked, err := ledger.Check(batch)
 	if err != nil {
 		return queue.Result{}, err
@@ -41,18 +28,9 @@ func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch,
 		if err := d.allocateStores(plan.Changes, jobs); err != nil {
 			return q.refuse(err, largestCost(plan.Changes, jobs))
 		}
-		if err := d.applyAttachments(&plan); err != nil {
+		if err := d.applyPlan(&plan, jobs); err != nil {
 			return err
 		}
-		for i := range plan.Changes {
-			change := &plan.Changes[i]
-			var job []byte
-			if change.Job >= 0 {
-				job = jobs[change.Job]
-			}
-			d.apply(change, job)
-		}
-		d.addSummaries(ledger.Summaries(commit, plan.Changes...))
 		if workers := checked.Workers(); workers != nil {
 			d.putWorkers(workers)
 		}
@@ -87,22 +65,10 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 
 // Erase implements queue.FeatureQueue.
 func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	return q.write(ctx, epoch, 0, func(d *draft, now time.Time) error {
-		_, result, err := attachmentReader(d.attachment).resultOf(ref.MessageID)
-		if err != nil {
-			return err
-		}
-		line, err := ledger.Erase(d, ref, result.JobRef, audit, now)
-		if err != nil {
-			return err
-		}
-		return d.atomically(func() error {
-			if err := errors.Join(d.removeHistory(ref.StoreSeq), d.removeResultOf(ref.MessageID)); err != nil {
-				return err
-			}
-			return d.appendAudit(line)
-		})
+	_, err := q.applyAudited(ctx, epoch, queue.AuditErase, audit, func(d *draft, _ time.Time) (ledger.Change, error) {
+		return ledger.Erase(d, ref)
 	})
+	return err
 }
 
 // AcceptOrphan implements queue.FeatureQueue.
@@ -122,12 +88,8 @@ func (q *Queue) applyAudited(
 		if change, err = plan(d, now); err != nil {
 			return err
 		}
-		line := queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)}
-		if err = d.applyAttachments(&ledger.Plan{Changes: []ledger.Change{change}, Audit: []queue.AuditLine{line}}); err == nil {
-			d.apply(&change, nil)
-			d.addSummaries(ledger.Summaries(summaries.Take(ctx), change))
-		}
-		return err
+		line := queue.AuditLine{At: now, Action: action, JobRef: change.Before.JobRef, Text: ledger.CutText(text)}
+		return d.applyPlan(&ledger.Plan{Changes: []ledger.Change{change}, Audit: []queue.AuditLine{line}}, nil)
 	})
 	if err != nil {
 		return ledger.Change{}, err

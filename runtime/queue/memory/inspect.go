@@ -12,10 +12,11 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (details queue.Jo
 	err = q.read(ctx, func() {
 		var e ledger.Entry
 		e, ok, _ = q.rows.ByID(messageID) // the table cannot fail
+		ok = ok && !e.Forgotten()
 		if ok {
 			details = queue.JobDetails{
 				JobInfo: e.Info(), Submitter: e.Details.Value().Submitter,
-				History: q.rows.histories.get(e.StoreSeq), CheckpointBytes: len(q.rows.checkpoints.bySeq[e.StoreSeq]),
+				History: e.History(q.rows.histories.get(e.StoreSeq)), CheckpointBytes: len(q.rows.checkpoints.bySeq[e.StoreSeq]),
 			}
 		}
 	})

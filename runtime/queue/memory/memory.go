@@ -13,7 +13,6 @@ import (
 
 	"k8s.io/utils/third_party/forked/golang/btree"
 
-	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -52,7 +51,6 @@ type Queue struct {
 	rows      *table
 	audit     auditLog
 	loss      *lossFile
-	results   results
 	callbacks callbacks
 	metadata  *btree.BTree[metadata]
 }
@@ -147,10 +145,9 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			if change.Job >= 0 {
 				job = &batch.Stores[change.Job].Job
 			}
-			q.put(change, job)
+			q.rows.put(change, job)
 		}
 		q.keepOutputs(&plan)
-		q.putMetadata(ledger.Summaries(summaries.Take(ctx), plan.Changes...))
 		if workers := checked.Workers(); workers != nil {
 			q.workers = workers
 		}
@@ -161,17 +158,6 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 	return result, err
 }
 
-// put writes one planned change.
-func (q *Queue) put(c *ledger.Change, job *protocol.Job) {
-	q.rows.put(c, job)
-	if c.EndsResult() {
-		q.results.removeOf(c.After.MessageID)
-	}
-	if c.EndsHistory() {
-		q.rows.histories.remove(c.After.StoreSeq)
-	}
-}
-
 // keepOutputs writes the parts of a plan that are not entries.
 func (q *Queue) keepOutputs(plan *ledger.Plan) {
 	for _, a := range plan.History {
@@ -179,9 +165,6 @@ func (q *Queue) keepOutputs(plan *ledger.Plan) {
 	}
 	for _, c := range plan.Checkpoints {
 		q.rows.checkpoints.set(c.StoreSeq, c.Data)
-	}
-	for _, r := range plan.Results {
-		q.results.put(r)
 	}
 	for _, c := range plan.Callbacks {
 		q.callbacks.add(c)
@@ -214,20 +197,7 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 
 // Erase implements queue.FeatureQueue.
 func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	return q.write(ctx, epoch, func(now time.Time) error {
-		var result queue.JobRef
-		if e := q.results.byID[ref.MessageID]; e != nil {
-			result = resultOf(e).JobRef
-		}
-		line, err := ledger.Erase(q.rows, ref, result, audit, now)
-		if err != nil {
-			return err
-		}
-		q.rows.histories.remove(ref.StoreSeq)
-		q.results.removeOf(ref.MessageID)
-		q.audit.add(line)
-		return nil
-	})
+	return q.applyAudited(ctx, epoch, queue.AuditErase, audit, func(time.Time) (ledger.Change, error) { return ledger.Erase(q.rows, ref) })
 }
 
 // AcceptOrphan implements queue.FeatureQueue.
@@ -244,9 +214,8 @@ func (q *Queue) applyAudited(ctx context.Context, epoch queue.Epoch, action, tex
 		if err != nil {
 			return err
 		}
-		q.put(&change, nil)
-		q.putMetadata(ledger.Summaries(summaries.Take(ctx), change))
-		q.audit.add(queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)})
+		q.rows.put(&change, nil)
+		q.audit.add(queue.AuditLine{At: now, Action: action, JobRef: change.Before.JobRef, Text: ledger.CutText(text)})
 		return nil
 	})
 }
@@ -305,6 +274,6 @@ func (q *Queue) Close() error {
 	if q.closed {
 		return nil
 	}
-	q.closed, q.rows, q.results, q.callbacks = true, newTable(), results{}, callbacks{}
+	q.closed, q.rows, q.callbacks = true, newTable(), callbacks{}
 	return q.loss.close()
 }

@@ -21,9 +21,10 @@ func (m metadata) value() []byte { return []byte(m.data[m.keyBytes:]) }
 
 func metadataKey(key string) metadata { return metadata{key, len(key)} }
 
+const treeDegree = 32
+
 func newMetadataTree() *btree.BTree[metadata] {
-	const degree = 32
-	return btree.New(degree, func(a, b metadata) bool { return a.key() < b.key() })
+	return btree.New(treeDegree, func(a, b metadata) bool { return a.key() < b.key() })
 }
 
 // ReadMetadata implements queue.FeatureQueue.
@@ -58,20 +59,16 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 		return err
 	}
 	return q.write(ctx, epoch, func(time.Time) error {
-		q.putMetadata(changes)
+		for _, c := range changes {
+			if len(c.Value) == 0 {
+				q.metadata.Delete(metadataKey(c.Key))
+			} else {
+				q.metadata.ReplaceOrInsert(metadata{c.Key + string(c.Value), len(c.Key)})
+			}
+		}
 		for _, c := range callbacks {
 			q.callbacks.add(c)
 		}
 		return nil
 	})
-}
-
-func (q *Queue) putMetadata(changes []queue.Metadata) {
-	for _, c := range changes {
-		if len(c.Value) == 0 {
-			q.metadata.Delete(metadataKey(c.Key))
-		} else {
-			q.metadata.ReplaceOrInsert(metadata{c.Key + string(c.Value), len(c.Key)})
-		}
-	}
 }

@@ -1,59 +1,75 @@
 package memory
 
 import (
-	"bytes"
-	"cmp"
-	"container/list"
 	"context"
+	"math"
 	"slices"
 	"time"
+
+	"k8s.io/utils/third_party/forked/golang/btree"
 
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// results holds the stored results in the order of their commits. The zero value is empty.
-type results struct {
-	order  list.List // of *queue.StoredResult
-	byID   map[string]*list.Element
-	totals queue.ResultTotals
+// outcomes holds what the entries with an outcome have besides their tombstones, and orders their results.
+type outcomes struct {
+	bySeq   map[int64]outcome
+	results *btree.BTree[resultKey]
+	totals  queue.ResultTotals
 }
 
-func resultOf(e *list.Element) *queue.StoredResult { return e.Value.(*queue.StoredResult) }
+type outcome struct {
+	*ledger.Outcome
+	storedAt int64 // of the job, in Unix nanoseconds
+}
 
-func (r *results) put(result queue.StoredResult) {
-	r.removeOf(result.MessageID)
-	if r.byID == nil {
-		r.byID = map[string]*list.Element{}
+type resultKey struct{ storedAt, seq int64 }
+
+func keyOf(r queue.ResultInfo) resultKey {
+	if r.StoredAt.IsZero() {
+		return resultKey{storedAt: math.MinInt64}
 	}
-	r.byID[result.MessageID] = r.order.PushBack(&result)
-	r.totals.Results++
-	r.totals.Bytes += ledger.ResultBytes(&result)
+	return resultKey{r.StoredAt.UnixNano(), r.StoreSeq}
 }
 
-func (r *results) removeOf(messageID string) {
-	if e := r.byID[messageID]; e != nil {
-		r.remove(e)
+func newOutcomes() outcomes {
+	less := func(a, b resultKey) bool { return a.storedAt < b.storedAt || a.storedAt == b.storedAt && a.seq < b.seq }
+	return outcomes{bySeq: map[int64]outcome{}, results: btree.New(treeDegree, less)}
+}
+
+func (o *outcomes) put(c *ledger.Change) {
+	if c.Before.Outcome == c.After.Outcome {
+		return
+	}
+	if c.After.Outcome == nil {
+		delete(o.bySeq, c.Before.StoreSeq)
+	} else {
+		o.bySeq[c.After.StoreSeq] = outcome{c.After.Outcome, c.After.StoredAt.UnixNano()}
+	}
+	results, bytes := c.ResultGrowth()
+	o.totals.Results += results
+	o.totals.Bytes += bytes
+	if results > 0 {
+		o.results.ReplaceOrInsert(keyOf(c.After.ResultInfo()))
+	} else if results < 0 {
+		o.results.Delete(keyOf(c.Before.ResultInfo()))
 	}
 }
 
-func (r *results) remove(e *list.Element) {
-	result := resultOf(e)
-	r.order.Remove(e)
-	delete(r.byID, result.MessageID)
-	r.totals.Results--
-	r.totals.Bytes -= ledger.ResultBytes(result)
+// complete adds to the entry of a tombstone what that lacks.
+func (o *outcomes) complete(e ledger.Entry) ledger.Entry {
+	if kept, ok := o.bySeq[e.StoreSeq]; ok {
+		e.Outcome, e.StoredAt = kept.Outcome, time.Unix(0, kept.storedAt).UTC()
+	}
+	return e
 }
 
 // ReadResult implements queue.FeatureQueue.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (result queue.StoredResult, ok bool, err error) {
-	err = q.read(ctx, func() {
-		if e := q.results.byID[messageID]; e != nil {
-			result, ok = *resultOf(e), true
-		}
-	})
-	result.Body = bytes.Clone(result.Body) // a stored body never changes, so this needs no lock
-	return result, ok, err
+	var e ledger.Entry
+	err = q.read(ctx, func() { e, _, _ = q.rows.ByID(messageID) })
+	return e.Result(true), e.Outcome.HasResult(), err // an outcome never changes, so this needs no lock
 }
 
 // ReadResults implements queue.FeatureQueue.
@@ -61,93 +77,30 @@ func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) (
 	return ledger.ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) { return q.ReadResult(ctx, id) })
 }
 
-// TrimResults implements queue.FeatureQueue.
-func (q *Queue) TrimResults(
-	ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int,
-) (removed int, left queue.ResultTotals, err error) {
-	err = q.write(ctx, epoch, func(now time.Time) error {
-		for ; removed < limit; removed++ {
-			oldest := q.results.order.Front()
-			if oldest == nil || !ledger.ResultOutside(resultOf(oldest).StoredAt, q.results.totals, bounds, now) {
-				break
+// ListResults implements queue.FeatureQueue.
+func (q *Queue) ListResults(ctx context.Context, after queue.ResultInfo, limit int) (found []queue.ResultInfo, totals queue.ResultTotals, err error) {
+	from := keyOf(after)
+	from.seq++
+	err = q.read(ctx, func() {
+		totals = q.rows.outcomes.totals
+		q.rows.outcomes.results.AscendGreaterOrEqual(from, func(key resultKey) bool {
+			if len(found) < limit {
+				e, _, _ := q.rows.BySequence(key.seq)
+				found = append(found, e.ResultInfo())
 			}
-			left.TrimmedTo = resultOf(oldest).StoredAt
-			q.results.remove(oldest)
-		}
-		left.Results = q.results.totals.Results
-		left.Bytes = q.results.totals.Bytes
-		return nil
+			return len(found) < limit
+		})
 	})
-	return removed, left, err
+	return found, totals, err
 }
 
-// callbacks holds the undelivered callbacks. They are encoded, which halves their size.
-type callbacks struct {
-	// all ascends by number. A removed one stays, without data, until half of all are removed.
-	all     []callback
-	pending int
-	bytes   int
-	last    int64
-}
-
-type callback struct {
-	number int64
-	data   []byte
-}
-
-func (c *callbacks) add(value queue.Callback) {
-	c.last++
-	value.Number = c.last
-	data := bytes.Clone(ledger.AppendCallback(make([]byte, 0, 256), &value))
-	c.all = append(c.all, callback{c.last, data})
-	c.pending++
-	c.bytes += sizeOf(data)
-}
-
-func (c *callbacks) find(number int64) (int, bool) {
-	return slices.BinarySearchFunc(c.all, number, func(c callback, number int64) int { return cmp.Compare(c.number, number) })
-}
-
-func (c *callbacks) remove(numbers []int64) {
-	for _, number := range numbers {
-		if i, ok := c.find(number); ok && c.all[i].data != nil {
-			c.pending--
-			c.bytes -= sizeOf(c.all[i].data)
-			c.all[i].data = nil
+// RemoveResults implements queue.FeatureQueue.
+func (q *Queue) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
+	return q.write(ctx, epoch, func(now time.Time) error {
+		changes, err := ledger.RemoveResults(q.rows, slices.Clone(refs), forgetAfter, now)
+		for i := range changes {
+			q.rows.put(&changes[i], nil)
 		}
-	}
-	if 2*c.pending < len(c.all) {
-		c.all = append([]callback(nil), slices.DeleteFunc(c.all, func(c callback) bool { return c.data == nil })...)
-	}
-}
-
-func (c *callbacks) list(after int64, limit int) (found []queue.Callback) {
-	start, exact := c.find(after)
-	if exact {
-		start++
-	}
-	for _, each := range c.all[start:] {
-		if len(found) >= limit {
-			break
-		}
-		if each.data != nil {
-			value, _ := ledger.DecodeCallback(each.data) // add has encoded it
-			found = append(found, value)
-		}
-	}
-	return found
-}
-
-// ListCallbacks implements queue.FeatureQueue.
-func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) (found []queue.Callback, pending int64, err error) {
-	err = q.read(ctx, func() { found, pending = q.callbacks.list(after, limit), int64(q.callbacks.pending) })
-	return found, pending, err
-}
-
-// RemoveCallbacks implements queue.FeatureQueue.
-func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
-	return q.write(ctx, epoch, func(time.Time) error {
-		q.callbacks.remove(numbers)
-		return nil
+		return err
 	})
 }

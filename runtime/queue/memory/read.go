@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -28,7 +27,7 @@ func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, err
 // Lookup implements queue.WorkQueue.
 func (q *Queue) Lookup(ctx context.Context, messageID string) (state queue.JobState, ok bool, err error) {
 	err = q.read(ctx, func() {
-		if e, found, _ := q.rows.ByID(messageID); found { // a map cannot fail
+		if e, found, _ := q.rows.ByID(messageID); found && !e.Forgotten() { // a map cannot fail
 			state, ok = e.State(), true
 		}
 	})
@@ -90,18 +89,4 @@ func (q *Queue) read(ctx context.Context, reader func()) error {
 	}
 	reader()
 	return nil
-}
-
-// ReadTypes implements queue.FeatureQueue.
-func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
-	types := make([]string, len(seqs))
-	err := q.read(ctx, func() {
-		for i, seq := range seqs {
-			if r := q.rows.unsettled(seq); r != nil {
-				head := record{headers: r.headers}
-				types[i] = cloudevents.TypeOf(head.job().Headers)
-			}
-		}
-	})
-	return types, err
 }

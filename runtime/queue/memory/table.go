@@ -11,12 +11,13 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// table holds the entries by id and by sequence, and their number by status. An entry is a record until its deduplication window starts
-// and a tombstone from then on.
+// table holds the entries by id and by sequence, and their number by status. An entry is a tombstone while its
+// deduplication window runs, and a record at any other time.
 type table struct {
 	ids         index
 	pages       pages
 	tombstones  tombstoneLog
+	outcomes    outcomes
 	histories   histories
 	checkpoints blobs
 	spare       []*record
@@ -28,7 +29,7 @@ type table struct {
 }
 
 func newTable() *table {
-	return &table{pages: newPages(), seed: maphash.MakeSeed(), hashMask: math.MaxUint32}
+	return &table{pages: newPages(), outcomes: newOutcomes(), seed: maphash.MakeSeed(), hashMask: math.MaxUint32}
 }
 
 // ByID implements ledger.View.
@@ -62,7 +63,7 @@ func (t *table) entry(p *page, i int) (ledger.Entry, bool, error) {
 	if p == nil || p.tombs[i] == 0 {
 		return ledger.Entry{}, false, nil
 	}
-	return t.tombstones.at(p.tombs[i]).entry(p.seq(i)), true, nil
+	return t.outcomes.complete(t.tombstones.at(p.tombs[i]).entry(p.seq(i))), true, nil
 }
 
 // findID returns the handle of an id, or 0.
@@ -84,8 +85,12 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 	stored, dead := c.Growth()
 	t.stored += int(stored)
 	t.dead += int(dead)
+	t.putOutcome(c)
 	if c.Forgets() {
 		t.forget(&c.Before)
+		return
+	}
+	if c.Before.Aging() && e.Aging() { // only the outcome has changed
 		return
 	}
 	var at handle
@@ -107,15 +112,33 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 		p.tombs[i] = t.tombstones.add(e, at)
 		return
 	}
+	if c.Before.Aging() { // the job is forgotten
+		t.tombstones.orphan(p.tombs[i])
+		p.tombs[i] = 0
+	}
 	if r == nil {
 		r = t.newRecord()
 		p.setRecord(i, r)
+	}
+	if c.New() {
 		r.setJob(job)
 	}
 	r.Entry = *e
 	if e.Settled() {
 		r.clearJob()
 	}
+}
+
+// putOutcome moves a log or an input to the histories, which have a bound.
+func (t *table) putOutcome(c *ledger.Change) {
+	if o := c.After.Outcome; o != nil && o.Last.Bytes() > 0 {
+		t.histories.add(queue.JobAttempt{JobRef: c.After.JobRef, Attempt: o.Last})
+		c.After.Outcome = o.WithoutAttempt()
+	}
+	if c.EndsHistory() {
+		t.histories.remove(c.After.StoreSeq)
+	}
+	t.outcomes.put(c)
 }
 
 // forget removes an entry in any state.
@@ -173,10 +196,20 @@ func (t *table) expireTombstones(now time.Time, window time.Duration, limit int)
 			break
 		}
 		if oldest.job != 0 {
-			t.remove(maphash.Bytes(t.seed, oldest.id), oldest.job)
+			t.expire(oldest)
 			removed++
 		}
 		t.tombstones.removeFirst()
 	}
 	return removed
+}
+
+func (t *table) expire(tomb tombstone) {
+	p, i := t.pages.at(tomb.job)
+	if _, hasOutcome := t.outcomes.bySeq[p.seq(i)]; !hasOutcome { // which spares decoding the entry
+		t.remove(maphash.Bytes(t.seed, tomb.id), tomb.job)
+		return
+	}
+	e, _, _ := t.entry(p, i)
+	t.put(new(ledger.Expire(e)), nil)
 }

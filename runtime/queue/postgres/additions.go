@@ -44,7 +44,7 @@ func (a addition) exists(ctx context.Context, db querier, schema string) (bool, 
 
 // ensureAdditions adds what the schema lacks.
 func (q *Queue) ensureAdditions(ctx context.Context) error {
-	for _, a := range []addition{featuresAddition, metadataAddition} {
+	for _, a := range []addition{featuresAddition, metadataAddition, outcomesAddition} {
 		if err := q.ensure(ctx, a); err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/workpulling/workpulling/runtime/queue/internal/groupcommit"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 const (
@@ -46,16 +47,19 @@ func (c *rowCache) matches(flow flowRow) bool {
 	return c != nil && c.flow.turn == flow.turn && c.flow.epoch == flow.epoch && c.flow.writer == flow.writer
 }
 
-// put caches an entry, or evicts it if it is a tombstone that only waits to expire.
+// put caches an entry, or evicts it if it is removed or only waits to expire.
 func (c *rowCache) put(h *trackedEntry) {
 	switch {
-	case h.after.Aging():
+	case h.removed || h.after.Settled() && h.after.Accepted:
 		delete(c.entries, h.after.MessageID)
 		return
 	case len(c.entries) >= maxCachedEntries && c.entries[h.after.MessageID] == nil:
 		clear(c.entries) // entries are fetched again on demand
 	}
-	h.body = body{}
+	h.before, h.body = ledger.Entry{}, body{}
+	if o := h.after.Outcome; o != nil && o.BodyNumber != 0 {
+		o.Result.Body = nil // it is stored now
+	}
 	c.entries[h.after.MessageID] = h
 }
 

@@ -7,7 +7,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 // compaction deletes up to limit tombstones whose deduplication window started by until.
@@ -57,6 +58,24 @@ func (t *transaction) selectExpiredTombstones(ctx context.Context) error {
 	for _, s := range found {
 		f.take(s)
 	}
+	t.compacted = len(f.seqs)
+	if t.flow.results.Results == 0 || len(f.seqs) == 0 {
+		return nil
+	}
+	return t.keepResults(ctx)
+}
+
+// keepResults takes the jobs with a result out of the compaction, and makes them forgotten ones.
+func (t *transaction) keepResults(ctx context.Context) error {
+	f, b := t.compaction, &pgx.Batch{}
+	t.fetch(b, t.sql.withResults, rangesOf(f.seqs))
+	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
+		return fmt.Errorf("reading: %w", err)
+	}
+	for _, h := range t.view.order {
+		t.put(ledger.Expire(h.after), body{})
+	}
+	f.seqs = slices.DeleteFunc(f.seqs, func(seq int64) bool { return t.view.bySeq[seq] != nil })
 	return nil
 }
 
@@ -84,13 +103,13 @@ func (f *compaction) take(s settlement) {
 // compact queues the deletion of the selected tombstones.
 func (w *writer) compact(t *transaction) {
 	f := t.compaction
-	if f == nil || len(f.seqs) == 0 {
+	if f == nil {
 		return
 	}
-	w.b.Queue(w.sql.deleteIDs, w.flow, rangesOf(f.seqs)).Exec(func(tag pgconn.CommandTag) error {
-		t.compacted = int(tag.RowsAffected())
-		return checkRowsAffected(tag, len(f.seqs))
-	})
+	if len(f.seqs) > 0 {
+		w.expectRows(len(f.seqs), w.sql.deleteIDs, w.flow, rangesOf(f.seqs))
+		w.b.Queue(w.sql.deleteOutcomes, w.flow, rangesOf(f.seqs))
+	}
 	for _, s := range f.whole {
 		w.expectRows(1, w.sql.deleteSettlement, w.flow, s.since, s.turn)
 	}

@@ -60,7 +60,7 @@ func connect(ctx context.Context, options Options) (*Queue, error) {
 	if err != nil {
 		return nil, secrets.redact(fmt.Errorf("making the connection pool: %w", err))
 	}
-	return &Queue{pool: pool, redactor: secrets, name: options.Flow, sql: statementsOf(cmp.Or(options.Schema, DefaultSchema), true)}, nil
+	return &Queue{pool: pool, redactor: secrets, name: options.Flow, sql: statementsOf(cmp.Or(options.Schema, DefaultSchema), additions{features: true, outcomes: true})}, nil
 }
 
 // closeIfAbandoned closes the socket of a connection that the driver has given up. The driver would

@@ -44,10 +44,13 @@ func JobPath(q *Queue) map[string]Statement {
 		"scan ids":         {sql.scanIDs, []any{q.flow, int64(0), int16(0), []byte{}, 3, 50_000}},
 		"scan jobs":        {sql.scanJobs, []any{q.flow, int64(0), int16(1), []byte{}, 3, 50_000}},
 		"scan dead":        {sql.scanDead, []any{q.flow, int64(0), int16(2), []byte{}, 3, 50_000}},
-		"replace results":  {sql.replaceResults, []any{q.flow, ids, 2, 100}},
-		"read results":     {sql.readResults, []any{q.flow, ids, int64(1)}},
-		"oldest results":   {sql.oldestResults, []any{q.flow, 100}},
-		"trim results":     {sql.trimResults, []any{q.flow, int64(3), int64(1)}},
+		"read results":     {sql.readResults, []any{q.flow, ids, int64(1), 512}},
+		"list results":     {sql.listResults, []any{q.flow, int64(0), int64(0), 100}},
+		"with results":     {sql.withResults, []any{q.flow, set}},
+		"update outcomes":  {sql.updateOutcomes, []any{q.flow, seqs[:2], seqs[:2], seqs[:2], ids, ids}},
+		"delete outcomes":  {sql.deleteOutcomes, []any{q.flow, set}},
+		"unsettle":         {sql.deleteSettlements, []any{q.flow, int64(1), int64(2), set}},
+		"unsettle some":    {sql.shrinkSettlements, []any{q.flow, int64(1), int64(2), set}},
 		"callbacks":        {sql.callbacks, []any{q.flow, int64(0), 100}},
 		"remove callbacks": {sql.removeCallbacks, []any{q.flow, seqs}},
 		"read metadata":    {sql.readMetadata, []any{q.flow, ids}},
@@ -57,7 +60,7 @@ func JobPath(q *Queue) map[string]Statement {
 		"rows":             {sql.allJobs, []any{q.flow}},
 		"workers":          {sql.workers, []any{q.flow}},
 		"audit":            {sql.audit, []any{q.flow, int64(0), 100}},
-		"turn":             {sql.updateFlow, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format, int64(1)}},
+		"turn":             {sql.updateFlow, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format, int64(1), 0, 0}},
 	}
 }
 
@@ -66,6 +69,7 @@ func NextTurn(q *Queue) Statement {
 	f := q.cache.flow
 	return Statement{q.sql.updateFlow, []any{
 		q.flow, f.cursor, f.stored, f.dead, f.audited, f.accepted, f.turn, int64(f.epoch), []byte(f.writer), Format, f.turn + 1,
+		f.results.Results, f.results.Bytes,
 	}}
 }
 
@@ -133,7 +137,7 @@ func Edit(ctx context.Context, q *Queue, seq int64, assignment string) error {
 	if _, err := q.pool.Exec(ctx, `UPDATE workpulling.jobs SET `+assignment+` WHERE flow = $1 AND seq = $2`, q.flow, seq); err != nil {
 		return err
 	}
-	rows, err := q.pool.Query(ctx, `SELECT `+selectVariant(entryOfJob, true)+` FROM workpulling.jobs WHERE flow = $1`, q.flow)
+	rows, err := q.pool.Query(ctx, `SELECT `+q.sql.inSchema(entryOfJob)+` FROM workpulling.jobs WHERE flow = $1`, q.flow)
 	if err != nil {
 		return err
 	}
@@ -172,3 +176,13 @@ func FirstReleaseSchema(ctx context.Context, options Options) error {
 
 // SkipCommits makes the next commit the one after which OldSnapshot asks the server.
 func SkipCommits(q *Queue) { q.snapshots.commits.Store(snapshotCheckCommits - 1) }
+
+// MakeFormat5 turns an import that was not loaded yet, and whose jobs have no options, into a flow of release 0.7.
+func MakeFormat5(ctx context.Context, q *Queue) error {
+	b := &pgx.Batch{}
+	b.Queue(`UPDATE workpulling.jobs SET details = NULL WHERE flow = $1`, q.flow)
+	b.Queue(`UPDATE workpulling.ids SET details = NULL WHERE flow = $1`, q.flow)
+	b.Queue(q.sql.removeMetadata, q.flow, [][]byte{[]byte(migrationKey)})
+	b.Queue(q.sql.raiseFormat, q.flow, []byte{5})
+	return q.pool.SendBatch(ctx, b).Close()
+}

@@ -30,29 +30,15 @@ func everyFeature(running, done queue.JobRef, result []byte) queue.Batch {
 	}
 }
 
-func TestATrimSaysHowFarItWent(t *testing.T) {
-	server := sharedServer(t)
-	q := opened(t, optionsAt(server.Address(), server.Database(t)))
-	_, _, epoch := load(t, q)
-	store(t, q, epoch, 0, "a", "b")
-	apply(t, q, epoch, everyFeature(refTo(1, "a"), refTo(2, "b"), []byte("42")))
-	result, _, err := q.ReadResult(t.Context(), "b")
-	must(t, err)
-	_, left, err := q.TrimResults(t.Context(), epoch, queue.ResultBounds{}, 10)
-	if err != nil || !left.TrimmedTo.Equal(result.StoredAt) {
-		t.Errorf("trimmed to %v, want %v; error %v", left.TrimmedTo, result.StoredAt, err)
-	}
-}
-
 func TestFeaturesTakeOneRoundTrip(t *testing.T) {
 	server := sharedServer(t)
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
 	_, _, epoch := load(t, q)
 	store(t, q, epoch, 0, "a", "b")
 	apply(t, q, epoch, everyFeature(refTo(1, "a"), refTo(2, "b"), []byte("42")))
-	_, _, err := q.TrimResults(t.Context(), epoch, queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}, 10)
+	_, _, err := q.ListResults(t.Context(), queue.ResultInfo{}, 10)
 	must(t, err)
-	must(t, postgres.Exec(t.Context(), q, `SELECT 1 / count(*) FROM workpulling.flows WHERE turn = 2 << 16`)) // trimming wrote nothing
+	must(t, postgres.Exec(t.Context(), q, `SELECT 1 / count(*) FROM workpulling.flows WHERE turn = 2 << 16`)) // listing wrote nothing
 	must(t, q.RemoveCallbacks(t.Context(), epoch, []int64{1}))
 	if n := postgres.Remembered(q); n != 3 {
 		t.Errorf("%d of 3 transactions rested on what was remembered", n)
@@ -80,7 +66,7 @@ func usesFeatures(t *testing.T, q *postgres.Queue) {
 	t.Helper()
 	_, _, epoch := load(t, q)
 	store(t, q, epoch, 0, "x", "y")
-	apply(t, q, epoch, everyFeature(refTo(1, "x"), refTo(2, "y"), []byte("42")))
+	apply(t, q, epoch, everyFeature(refTo(1, "x"), refTo(2, "y"), make([]byte, 2000)))
 	must(t, q.RemoveCallbacks(t.Context(), epoch, []int64{1}))
 	writeMetadata(t, q, epoch, "key")
 }
@@ -156,7 +142,7 @@ func TestDamagedOutputs(t *testing.T) {
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
 	usesFeatures(t, q)
 	must(t, postgres.Exec(t.Context(), q, `UPDATE workpulling.jobs SET checkpoint = set_byte(checkpoint, 0, 0);
-		UPDATE workpulling.ids SET history[1] = set_byte(history[1], 13, 1) WHERE seq = 1; UPDATE workpulling.results SET body = '43'`))
+		UPDATE workpulling.ids SET history[1] = set_byte(history[1], 13, 1) WHERE seq = 1; UPDATE workpulling.done SET body = set_byte(body, 0, 1)`))
 	var got []any
 	must(t, q.Export(t.Context(), func(s queue.Snapshot) error {
 		for r, err := range s.Records {

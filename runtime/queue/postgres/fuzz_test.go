@@ -51,7 +51,7 @@ func TestNegativeCountsAreAConflict(t *testing.T) {
 	for name, counts := range map[string][3]int64{"attempts": {-1, 0, 7}, "uncounted": {0, -12, 7}, "payload": {0, 0, -7}} {
 		row := fuzzedRow{values: []any{
 			int64(1), int16(ledger.Stored), true, counts[0], counts[1], int(counts[2]), int64(0), (*int64)(nil), int64(0), []byte("id"),
-			make([]byte, len(queue.Digest{})), []byte(nil), nil,
+			make([]byte, len(queue.Digest{})), []byte(nil), nil, nil,
 		}}
 		e, _, err := readEntry(row)
 		if err != nil {
@@ -77,7 +77,7 @@ func FuzzScanEntry(f *testing.F) {
 			sincePtr = &since
 		}
 		row := func(sum int64) fuzzedRow {
-			return fuzzedRow{values: []any{seq, status, accepted, attempts, uncounted, size, at, sincePtr, sum, id, digest, reason, nil}}
+			return fuzzedRow{values: []any{seq, status, accepted, attempts, uncounted, size, at, sincePtr, sum, id, digest, reason, nil, nil}}
 		}
 		unsealed, _, err := readEntry(row(0))
 		if err != nil {

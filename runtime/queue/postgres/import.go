@@ -93,7 +93,11 @@ func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) er
 		}, rest, []any{appendDetails(nil, e.StoreSeq, e.Details)})
 	}
 	var ids, jobs [][]any
+	var finished []*trackedEntry
 	for _, r := range batch {
+		if r.Outcome != nil {
+			finished = append(finished, &trackedEntry{after: r.Entry})
+		}
 		id := r.Entry
 		if !r.Settled() {
 			id = defaultTombstone(r.Entry)
@@ -102,6 +106,11 @@ func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) er
 				sealCheckpoint(r.StoreSeq, r.Job.Checkpoint)))
 		}
 		ids = append(ids, values(id, sealHistory(r.StoreSeq, r.History)))
+	}
+	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
+	w.outcomes(finished)
+	if err := t.conn.SendBatch(ctx, w.b).Close(); err != nil {
+		return err
 	}
 	if err := t.copyRows(ctx, "ids", entryColumns+"history details", ids); err != nil {
 		return err
@@ -129,7 +138,7 @@ type stagedOutcomes struct {
 
 func (t *transaction) copyResults(ctx context.Context, results []queue.StoredResult) error {
 	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
-	t.staged.Bytes += w.insertResults(results, resultKey{place: t.staged.Results})
+	t.staged.Bytes += w.looseResults(results, t.staged.Results)
 	t.staged.Results += int64(len(results))
 	return t.conn.SendBatch(ctx, w.b).Close()
 }
@@ -161,6 +170,7 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 	}
 	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
 	w.raiseFormat()
+	w.metadata(migration{Step: stepCallbacks}.record())
 	w.expectRows(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
 	w.b.Queue(t.sql.inSchema(dropEarlierMetadata), w.flow)
 	w.audit(s.Audit, audited)

@@ -35,10 +35,10 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails
 	found, err := collect(ctx, q, func(row pgx.CollectableRow) (d queue.JobDetails, _ error) {
 		var history [][]byte
 		e, err := scanAccepted(row, &history, &d.CheckpointBytes)
-		d.JobInfo, d.Submitter, d.History = infoOf(e), e.Details.Value().Submitter, unsealHistory(e.StoreSeq, history)
+		d.JobInfo, d.Submitter, d.History = infoOf(e), e.Details.Value().Submitter, e.History(unsealHistory(e.StoreSeq, history))
 		return d, err
 	}, q.sql.inspect, q.flow, []byte(messageID))
-	if err != nil || len(found) == 0 {
+	if err != nil || len(found) == 0 || found[0].Forgotten {
 		return queue.JobDetails{}, false, err
 	}
 	return found[0], true, nil

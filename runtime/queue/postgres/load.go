@@ -46,14 +46,9 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 		return queue.State{}, ownership{}, fmt.Errorf("connecting: %w", err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
-	t := &transaction{q: q, sql: q.sql, conn: conn, view: newView()}
-	b := &pgx.Batch{}
-	b.Queue(q.sql.begin)
-	queueSettings(b)
-	b.Queue(loadIdleTimeout)
-	t.lock(b)
-	if err := conn.SendBatch(ctx, b).Close(); err != nil {
-		return queue.State{}, ownership{}, fmt.Errorf("locking: %w", err)
+	t, err := q.lockMigrated(ctx, conn, owner)
+	if err != nil {
+		return queue.State{}, ownership{}, err
 	}
 	deadKeys, err := t.visitAll(ctx, visit)
 	if err == nil {

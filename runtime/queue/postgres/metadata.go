@@ -49,13 +49,6 @@ func (t *transaction) addMetadata(sealed map[string][]byte) {
 	maps.Copy(t.metadata, sealed)
 }
 
-func (t *transaction) addSummaries(summaries []queue.Metadata) {
-	if len(summaries) > 0 {
-		sealed, _ := sealMetadata(summaries)
-		t.addMetadata(sealed)
-	}
-}
-
 // scanMetadata reads a key and its value, which is nil if it is absent or damaged.
 func scanMetadata(row pgx.CollectableRow) (queue.Metadata, error) {
 	var key, sealed []byte

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
@@ -89,41 +88,6 @@ func TestLoadWaitsWithoutTheRightToAddMetadata(t *testing.T) {
 	_, _, epoch := load(t, guest)
 	writeMetadata(t, guest, epoch, "key")
 	hasMetadata(t, guest, "key")
-}
-
-func TestJobsEndWithTheirSummariesOrWithout(t *testing.T) {
-	for name, test := range map[string]struct {
-		sql  string
-		want int
-	}{
-		"with room": {"SELECT 1", 2},
-		"on a full disk": {`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END';
-			CREATE TRIGGER refuse BEFORE INSERT ON workpulling.metadata EXECUTE FUNCTION refuse()`, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			server := sharedServer(t)
-			database := server.Database(t)
-			q := opened(t, optionsAt(server.Address(), database))
-			_, _, epoch := load(t, q)
-			must(t, server.Exec(t.Context(), database, test.sql))
-			store(t, q, epoch, 0, "a", "b")
-			a := refTo(1, "a")
-			b := refTo(2, "b")
-			ctx, _ := summaries.With(t.Context(), []summaries.Summary{{Seq: 1, ID: "a"}, {Seq: 2, ID: "b"}})
-			applied, err := q.Apply(ctx, epoch, queue.Batch{
-				DeadLetters: []queue.DeadLetterRequest{{JobRef: b}},
-				Confirms:    []queue.JobRef{a},
-				Results:     []queue.JobResult{{JobRef: a, Body: []byte("kept")}},
-			})
-			must(t, err)
-			must(t, q.Drop(ctx, epoch, b, "test"))
-			stored, err := q.ListMetadata(t.Context(), "", "z", 10)
-			must(t, err)
-			if len(stored) != test.want || applied.OmittedResults != 0 {
-				t.Errorf("%d summaries and %d omitted results, want %d and 0", len(stored), applied.OmittedResults, test.want)
-			}
-		})
-	}
 }
 
 func TestDamagedMetadataIsAbsent(t *testing.T) {

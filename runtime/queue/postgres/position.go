@@ -15,8 +15,9 @@ const revisionShift = 16
 
 // nextTurn returns the turn that the transaction leaves in the flow's row.
 func (t *transaction) nextTurn() int64 {
-	others := len(t.audit) + len(t.history) + len(t.checkpoints) + len(t.results) + len(t.callbacks) + len(t.delivered) + len(t.metadata)
-	if others > 0 || slices.ContainsFunc(t.view.order, func(h *trackedEntry) bool { return h.dirty }) {
+	others := len(t.audit) + len(t.history) + len(t.checkpoints) + len(t.callbacks) + len(t.delivered) + len(t.metadata)
+	changed := others > 0 || slices.ContainsFunc(t.view.order, func(h *trackedEntry) bool { return h.dirty })
+	if changed && !t.maintenance {
 		return (t.before.turn>>revisionShift + 1) << revisionShift
 	}
 	return t.before.turn + 1

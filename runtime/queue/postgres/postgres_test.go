@@ -257,8 +257,12 @@ func (p *pair) ReadResult(ctx context.Context, messageID string) (queue.StoredRe
 	return p.next().ReadResult(ctx, messageID)
 }
 
-func (p *pair) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
-	return p.next().TrimResults(ctx, epoch, bounds, limit)
+func (p *pair) ListResults(ctx context.Context, after queue.ResultInfo, limit int) ([]queue.ResultInfo, queue.ResultTotals, error) {
+	return p.next().ListResults(ctx, after, limit)
+}
+
+func (p *pair) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
+	return p.next().RemoveResults(ctx, epoch, refs, forgetAfter)
 }
 
 func (p *pair) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
@@ -283,10 +287,6 @@ func (p *pair) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []q
 
 func (p *pair) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
 	return p.next().ReadResults(ctx, ids, maxBytes)
-}
-
-func (p *pair) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
-	return p.next().ReadTypes(ctx, seqs)
 }
 
 func (p *pair) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.JobInfo, error) {

@@ -38,7 +38,7 @@ const (
 	formatJobFeatures = 4
 	// FlowFormat is the format that Load and Import give to one flow, and the newest that this build
 	// reads. The tables keep Format.
-	FlowFormat = 5
+	FlowFormat = 6
 
 	// DefaultSchema is the database schema where Options.Schema is empty.
 	DefaultSchema = "workpulling"

@@ -10,7 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -64,6 +63,9 @@ func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, b
 	slices.SortFunc(found, func(a, b ledger.Entry) int { return cmp.Compare(a.Status, b.Status) })
 	if len(found) > 2 || found[0].JobRef != found[len(found)-1].JobRef || found[0].MessageID != messageID {
 		return queue.JobState{}, false, fmt.Errorf("%w: message %q has several rows", queue.ErrConflict, messageID)
+	}
+	if found[0].Forgotten() {
+		return queue.JobState{}, false, nil
 	}
 	return found[0].State(), true, nil
 }
@@ -165,14 +167,4 @@ func collect[T any](ctx context.Context, q *Queue, scan pgx.RowToFunc[T], sql st
 		return nil, q.classifyError(ctx, fmt.Errorf("reading: %w", err))
 	}
 	return found, nil
-}
-
-// ReadTypes implements queue.FeatureQueue.
-func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
-	return collect(ctx, q, func(row pgx.CollectableRow) (string, error) {
-		var b body
-		err := row.Scan(&b.headers)
-		headers, _ := b.decodeHeaders() // ReadJobs reports damage
-		return cloudevents.TypeOf(headers), err
-	}, q.sql.readHeaders, q.flow, seqs)
 }

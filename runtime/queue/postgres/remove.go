@@ -42,19 +42,19 @@ func Remove(ctx context.Context, options Options) (found bool, err error) {
 // remove does not migrate the tables: other flows' writers may not support a newer format.
 func (q *Queue) remove(ctx context.Context, options Options) (found bool, err error) {
 	drops := []string{q.sql.dropJobs, q.sql.dropIDs, q.sql.dropSettlements}
-	hasFeatures, err := featuresAddition.exists(ctx, q.pool, q.sql.schema)
-	if err != nil {
-		return false, err
-	}
-	if hasFeatures {
-		drops = append(drops, q.sql.dropResults, q.sql.dropCallbacks)
-	}
-	hasMetadata, err := metadataAddition.exists(ctx, q.pool, q.sql.schema)
-	if err != nil {
-		return false, err
-	}
-	if hasMetadata {
-		drops = append(drops, q.sql.dropMetadata)
+	for _, added := range []struct {
+		addition
+		drops []string
+	}{
+		{featuresAddition, []string{q.sql.dropResults, q.sql.dropCallbacks}},
+		{metadataAddition, []string{q.sql.dropMetadata}},
+		{outcomesAddition, []string{q.sql.dropOutcomes}},
+	} {
+		if exists, err := added.exists(ctx, q.pool, q.sql.schema); err != nil {
+			return false, err
+		} else if exists {
+			drops = append(drops, added.drops...)
+		}
 	}
 	var recorded queue.FlowName
 	if err := inTransaction(ctx, q.pool, func(tx pgx.Tx) error {

@@ -31,13 +31,14 @@ func scanEntryAnd(row pgx.CollectableRow, rest ...any) (ledger.Entry, error) {
 // readEntry scans an entry and its stored checksum, without comparing them.
 func readEntry(row pgx.CollectableRow, rest ...any) (e ledger.Entry, sum int64, err error) {
 	var (
-		status                      int16
-		attempts, uncounted, at     int64
-		since                       *int64
-		id, digest, reason, details []byte
+		status                  int16
+		attempts, uncounted, at int64
+		since                   *int64
+		id, digest, reason      []byte
+		details, outcome        []byte
 	)
 	targets := append([]any{
-		&e.StoreSeq, &status, &e.Accepted, &attempts, &uncounted, &e.PayloadBytes, &at, &since, &sum, &id, &digest, &reason, &details,
+		&e.StoreSeq, &status, &e.Accepted, &attempts, &uncounted, &e.PayloadBytes, &at, &since, &sum, &id, &digest, &reason, &details, &outcome,
 	}, rest...)
 	if err := row.Scan(targets...); err != nil {
 		return ledger.Entry{}, 0, err
@@ -54,10 +55,13 @@ func readEntry(row pgx.CollectableRow, rest ...any) (e ledger.Entry, sum int64, 
 	if e.Details, err = decodeSealed(details, e.StoreSeq, "its details", ledger.DecodeDetails); err != nil {
 		return ledger.Entry{}, 0, fmt.Errorf("the row of sequence %d is damaged: %w", e.StoreSeq, err)
 	}
+	if e.Outcome, err = decodeSealed(outcome, e.StoreSeq, "its outcome", ledger.DecodeOutcome); err != nil {
+		return ledger.Entry{}, 0, fmt.Errorf("the row of sequence %d is damaged: %w", e.StoreSeq, err)
+	}
 	return e, sum, nil
 }
 
-// checksum covers all of an entry but its details.
+// checksum covers all of an entry but its details and its outcome.
 func checksum(e ledger.Entry) int64 { return checksumOf(appendEntry(nil, e)) }
 
 func checksumOf(b []byte) int64 { return int64(codec.Checksum(b, nil)) }

@@ -279,7 +279,7 @@ func TestRemove(t *testing.T) {
 	if !errors.Is(err, queue.ErrConflict) {
 		t.Errorf("a writer whose flow is gone: error %v", err)
 	}
-	for _, table := range []string{"flows", "jobs", "ids", "settlements", "workers", "results", "callbacks", "metadata"} {
+	for _, table := range []string{"flows", "jobs", "ids", "settlements", "workers", "done", "callbacks", "metadata"} {
 		check := fmt.Sprintf(`DO $$ BEGIN IF (SELECT count(DISTINCT flow) FROM workpulling.%s) <> 1 THEN RAISE 'rows are left'; END IF; END $$`, table)
 		if err := server.Exec(t.Context(), database, check); err != nil {
 			t.Errorf("%s: %v", table, err)

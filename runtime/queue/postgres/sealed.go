@@ -61,7 +61,7 @@ func sealAttempt(seq int64, a queue.Attempt) []byte {
 		start = uint64(a.StartedAt.UnixNano()) ^ (1 << 63)
 	}
 	key := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, start), uint32(a.Number))
-	return seal(ledger.AppendAttempt(key, a), 0, seq)
+	return seal(ledger.AppendAttempt(key, &a), 0, seq)
 }
 
 func sealHistory(seq int64, history []queue.Attempt) (elements [][]byte) {

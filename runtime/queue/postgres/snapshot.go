@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -25,25 +24,21 @@ const (
 	// exportLargeRows bounds a batch of rows that may have a history, a checkpoint or metadata.
 	exportLargeRows = 256
 
-	selectFlow = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret, (SELECT version FROM $S.format)
-		FROM $S.flows WHERE flow = $1`
-	selectIDs     = `SELECT ` + entryOfID + ` FROM $S.ids WHERE flow = $1 ORDER BY flow, seq`
+	selectFlow = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret, {{results, result_bytes|0::bigint, 0::bigint}},
+		(SELECT version FROM $S.format) FROM $S.flows WHERE flow = $1`
+	selectIDs     = `SELECT $ENTRY FROM $S.ids WHERE flow = $1 ORDER BY flow, seq`
 	selectWindows = `SELECT lower(r), upper(r) - 1, since FROM $S.settlements, unnest(seqs) AS r WHERE flow = $1 ORDER BY 1`
 
 	selectHistories    = `SELECT seq, {{history|NULL::bytea[]}} FROM $S.ids WHERE flow = $1 AND {{history IS NOT NULL|false}} ORDER BY flow, seq`
 	selectLastCallback = `SELECT {{last_callback|0::bigint}} FROM $S.flows WHERE flow = $1`
 	selectCallbacks    = `SELECT number, outcome FROM $S.callbacks WHERE flow = $1 AND number > $2 ORDER BY flow, number LIMIT $3`
-	// selectResults returns those after a key, until they have $5 bytes.
-	selectResults = `SELECT head, body, body_sum, turn, place FROM (
-		SELECT *, sum(bytes) OVER (ORDER BY flow, turn, place ROWS UNBOUNDED PRECEDING) - bytes AS older FROM $S.results
-		WHERE flow = $1 AND (turn, place) > ($2, $3) ORDER BY flow, turn, place LIMIT $4) AS r WHERE older < $5::bigint`
+	// selectResults returns those after a sequence, until they have $4 bytes.
+	selectResults = `SELECT u.n, (SELECT message_id FROM $S.ids WHERE $BY_SEQ), outcome, body FROM (
+		SELECT seq AS n, outcome, body, sum(result_bytes) OVER (ORDER BY flow, seq ROWS UNBOUNDED PRECEDING) - result_bytes AS older
+		FROM $S.done WHERE flow = $1 AND seq > $2 AND result_bytes > 0 ORDER BY flow, seq LIMIT $3) AS u WHERE older < $4::bigint`
 )
 
 var _ queue.Exporter = (*Queue)(nil)
-
-func (s *statements) inSchema(text string) string {
-	return strings.ReplaceAll(selectVariant(text, s.features), "$S", pgx.Identifier{s.schema}.Sanitize())
-}
 
 // Export is Queue.Export without New: it creates, migrates and records nothing.
 func Export(ctx context.Context, options Options, read func(queue.Snapshot) error) error {
@@ -137,8 +132,12 @@ func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
+	hasOutcomes, err := outcomesAddition.exists(ctx, tx, q.sql.schema)
+	if err != nil {
+		return nil, err
+	}
 	s := &snapshot{
-		q: q, sql: statementsOf(q.sql.schema, hasFeatures), tx: tx, hasMetadata: hasMetadata,
+		q: q, sql: statementsOf(q.sql.schema, additions{features: hasFeatures, outcomes: hasOutcomes}), tx: tx, hasMetadata: hasMetadata,
 		ids:       rowCursor[ledger.Entry]{name: "export_ids", scan: scanEntry},
 		jobs:      rowCursor[ledger.Entry]{name: "export_jobs", scan: scanEntry},
 		windows:   rowCursor[settledSpan]{name: "export_windows", scan: pgx.RowToStructByPos[settledSpan]},
@@ -147,7 +146,7 @@ func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
 	b := &pgx.Batch{}
 	queueSettings(b)
 	b.Queue(backupIdleTimeout)
-	b.Queue(q.sql.inSchema(selectFlow), q.flow).Query(func(rows pgx.Rows) (err error) {
+	b.Queue(s.sql.inSchema(selectFlow), q.flow).Query(func(rows pgx.Rows) (err error) {
 		s.flow, err = pgx.CollectExactlyOneRow(rows, scanFlow)
 		return err
 	})
@@ -182,9 +181,11 @@ func (s *snapshot) readRecords(ctx context.Context, yield func(queue.Record, err
 		for _, e := range entries {
 			counts[e.Status]++
 			record := e.Record(jobs[e.StoreSeq])
-			if record.History, err = s.historyOf(ctx, e.StoreSeq); err != nil {
+			history, err := s.historyOf(ctx, e.StoreSeq)
+			if err != nil {
 				return err
 			}
+			record.History = e.History(history)
 			if after = e.StoreSeq; !yield(record, nil) {
 				return nil
 			}
@@ -201,22 +202,40 @@ func (s *snapshot) historyOf(ctx context.Context, seq int64) ([]queue.Attempt, e
 }
 
 func (s *snapshot) readMetadata(ctx context.Context, yield func(queue.Metadata, error) bool) error {
-	const aboveAllKeys = "\xff" // UTF-8 has no such byte
 	var last string
 	return readPages(func(m queue.Metadata, _ error) bool {
 		last = m.Key
 		return noMetadata(m) || yield(m, nil)
 	}, func() (pgx.Rows, error) {
-		return s.tx.Query(ctx, s.sql.listMetadata, s.q.flow, []byte(last), []byte(aboveAllKeys), exportLargeRows)
+		return s.tx.Query(ctx, s.sql.listMetadata, s.q.flow, []byte(last), []byte(migrationKey), exportLargeRows)
 	}, scanMetadata)
 }
 
+// readResults yields the results in the table done, and then the loose ones.
 func (s *snapshot) readResults(ctx context.Context, yield func(queue.StoredResult, error) bool) error {
-	last := resultKey{turn: -1}
+	more := true
+	if s.sql.outcomes {
+		var last int64
+		if err := readPages(func(r queue.StoredResult, _ error) bool {
+			more = yield(r, nil)
+			return more
+		}, func() (pgx.Rows, error) {
+			return s.tx.Query(ctx, s.sql.inSchema(selectResults), s.q.flow, last, exportBatchRows, exportBatchBytes)
+		}, func(row pgx.CollectableRow) (queue.StoredResult, error) {
+			var id, outcome, body []byte
+			if err := row.Scan(&last, &id, &outcome, &body); err != nil {
+				return queue.StoredResult{}, err
+			}
+			return decodeResult(queue.JobRef{MessageID: string(id), StoreSeq: last}, outcome, body, true)
+		}); err != nil || !more {
+			return err
+		}
+	}
+	last := beforeAllResults
 	return readPages(yield, func() (pgx.Rows, error) {
-		return s.tx.Query(ctx, s.sql.inSchema(selectResults), s.q.flow, last.turn, last.place, exportBatchRows, exportBatchBytes)
+		return s.tx.Query(ctx, s.sql.inSchema(selectLooseResults), s.q.flow, last.turn, last.place, exportBatchRows, exportBatchBytes)
 	}, func(row pgx.CollectableRow) (queue.StoredResult, error) {
-		return scanResult(row, &last.turn, &last.place)
+		return scanLooseResult(row, &last, new(int64))
 	})
 }
 

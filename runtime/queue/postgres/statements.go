@@ -10,8 +10,7 @@ import (
 // statements holds the SQL for one schema.
 type statements struct {
 	schema string
-	// features says that the schema has the additions of addFeatures.
-	features bool
+	additions
 	featureStatements
 
 	addFlow, findFlow, owner                         string
@@ -23,20 +22,27 @@ type statements struct {
 	insertIDs, updateIDs, deleteIDs                  string
 	insertSettlement, expiredIDs, expiredSettlements string
 	deleteSettlement, shrinkSettlement               string
+	deleteSettlements, shrinkSettlements             string
 	deleteOtherWorkers, addWorkers, workers          string
 	addAudit, trimAudit, audit                       string
 	allJobs                                          string
-	readJobs, readHeaders, lookup                    string
+	readJobs, lookup                                 string
 	deadLetters, orphans                             string
 	fenceAll, dropJobs, dropIDs                      string
 	dropSettlements                                  string
 	dropWorkers, dropAudit, dropFlow                 string
 }
 
+// additions say what a schema has besides the tables of createTables.
+type additions struct{ features, outcomes bool }
+
 // entryOfJob and entryOfID are the columns of an entry, in the order in which readEntry takes them.
 const (
-	entryOfJob = `seq, status, accepted, attempts, uncounted, payload_bytes, stored_at, since, sum, message_id, digest, reason, {{details|NULL::bytea}}`
-	entryOfID  = `seq, status, accepted, attempts, uncounted, 0, stored_at, since, sum, message_id, digest, ''::bytea, {{details|NULL::bytea}}`
+	entryOfJob = `seq, status, accepted, attempts, uncounted, payload_bytes, stored_at, since, sum, message_id, digest, reason, {{details|NULL::bytea}},
+		NULL::bytea AS outcome`
+	entryOfID = `seq, status, accepted, attempts, uncounted, 0, stored_at, since, sum, message_id, digest, ''::bytea, {{details|NULL::bytea}},
+		$OUTCOME`
+	outcomeOfID = `(SELECT outcome FROM $S.done AS d WHERE d.flow = $1 AND d.seq BETWEEN ids.seq AND ids.seq ORDER BY d.seq)`
 )
 
 // bySeqOf, byIDOf and inRange force an index scan on both key columns. If the statistics do not
@@ -59,7 +65,8 @@ const (
 // queue's. The concatenation keeps the planner from the index; see searchFlow.
 const hasUID = `uid || '' = $2`
 
-const selectLocked = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret FROM $S.flows WHERE ` + hasUID + ` AND `
+const selectLocked = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret, results, result_bytes
+	FROM $S.flows WHERE ` + hasUID + ` AND `
 
 // insertIDs inserts the default tombstones of new jobs.
 const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, uncounted, stored_at, sum, message_id, digest, details)
@@ -73,21 +80,28 @@ const serverTime = `SELECT (extract(epoch FROM clock_timestamp()) * 1000000000):
 // have the same arguments and the same columns. An export needs the second, because it adds nothing.
 var alternatives = regexp.MustCompile(`\{\{([^|]*)\|([^}]*)\}\}`)
 
-func selectVariant(text string, features bool) string {
-	if features {
-		return alternatives.ReplaceAllString(text, "$1")
+// inSchema expands the abbreviations in a statement.
+func (s *statements) inSchema(text string) string {
+	variant, outcome := "$2", "NULL::bytea"
+	if s.features {
+		variant = "$1"
 	}
-	return alternatives.ReplaceAllString(text, "$2")
+	if s.outcomes {
+		outcome = outcomeOfID
+	}
+	for _, name := range [...][2]string{
+		{"$OF_ID", entriesOfID}, {"$ENTRY", entryOfID}, {"$JOB", entryOfJob}, {"$OUTCOME", outcome},
+		{"$BY_SEQ", bySeqOf}, {"$BY_ID", byIDOf}, {"$IN_RANGE", inRange},
+	} {
+		text = strings.ReplaceAll(text, name[0], name[1])
+	}
+	return strings.ReplaceAll(alternatives.ReplaceAllString(text, variant), "$S", pgx.Identifier{s.schema}.Sanitize())
 }
 
-func statementsOf(schema string, features bool) *statements {
-	names := strings.NewReplacer("$ENTRY", selectVariant(entryOfID, features), "$JOB", selectVariant(entryOfJob, features),
-		"$BY_SEQ", bySeqOf, "$BY_ID", byIDOf, "$IN_RANGE", inRange, "$S", pgx.Identifier{schema}.Sanitize())
-	in := func(text string) string {
-		return names.Replace(selectVariant(strings.ReplaceAll(text, "$OF_ID", entriesOfID), features))
-	}
+func statementsOf(schema string, has additions) *statements {
+	in := (&statements{schema: schema, additions: has}).inSchema
 	return &statements{
-		schema: schema, features: features, featureStatements: featureStatementsOf(in),
+		schema: schema, additions: has, featureStatements: featureStatementsOf(in),
 
 		addFlow:  in(`INSERT INTO $S.flows (uid, secret) VALUES ($1, $2) ON CONFLICT (uid) DO NOTHING`),
 		findFlow: in(`SELECT flow, epoch, stored, dead FROM $S.flows WHERE uid = $1`),
@@ -113,7 +127,7 @@ func statementsOf(schema string, features bool) *statements {
 		// This locks and updates the flow's row if turn, epoch, writer and format are as expected.
 		// Otherwise it divides by zero, which aborts the transaction.
 		updateFlow: in(`WITH taken AS (
-			UPDATE $S.flows SET turn = $11, last_seq = $2, stored = $3, dead = $4, audited = $5, accepted = $6
+			UPDATE $S.flows SET turn = $11, last_seq = $2, stored = $3, dead = $4, audited = $5, accepted = $6, results = $12, result_bytes = $13
 			WHERE ` + isFlow + ` AND turn = $7 AND epoch = $8 AND writer = $9 AND (SELECT version FROM $S.format) = $10 RETURNING ctid)
 			SELECT 1 / count(*), max(ctid) FROM taken`),
 		takeOwnership: in(`UPDATE $S.flows SET turn = turn + 1, epoch = $2, writer = $3, owner = $4 WHERE flow = $1`),
@@ -158,6 +172,11 @@ func statementsOf(schema string, features bool) *statements {
 		deleteSettlement: in(`DELETE FROM $S.settlements WHERE flow = $1 AND since = $2 AND turn = $3`),
 		shrinkSettlement: in(`UPDATE $S.settlements SET seqs = seqs - $4::int8multirange, jobs = jobs - $5
 			WHERE flow = $1 AND since = $2 AND turn = $3`),
+		// These take the sequences $4 out of the settlements between two times.
+		deleteSettlements: in(`DELETE FROM $S.settlements WHERE flow = $1 AND since BETWEEN $2 AND $3 AND seqs <@ $4::int8multirange`),
+		shrinkSettlements: in(`UPDATE $S.settlements SET seqs = seqs - $4::int8multirange,
+				jobs = (SELECT sum(upper(r) - lower(r)) FROM unnest(seqs - $4) AS r)
+			WHERE flow = $1 AND since BETWEEN $2 AND $3 AND seqs && $4 AND NOT seqs <@ $4`),
 
 		deleteOtherWorkers: in(`DELETE FROM $S.workers AS w WHERE flow = $1 AND NOT EXISTS (
 			SELECT FROM unnest($2::bytea[], $3::bytea[]) AS u (pod_uid, boot_nonce)
@@ -176,8 +195,6 @@ func statementsOf(schema string, features bool) *statements {
 
 		readJobs: in(`SELECT j.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
 			SELECT seq, message_id, headers, payload, body_sum, {{checkpoint|NULL::bytea}} FROM $S.jobs WHERE $BY_SEQ) AS j`),
-		readHeaders: in(`SELECT j.headers FROM unnest($2::bigint[]) WITH ORDINALITY AS u (n, place) LEFT JOIN LATERAL (
-			SELECT headers FROM $S.jobs WHERE $BY_SEQ) AS j ON true ORDER BY u.place`),
 		lookup:      in(`SELECT e.*, ` + isAccepted + ` FROM (SELECT $2::bytea) AS u (id) CROSS JOIN LATERAL $OF_ID`),
 		deadLetters: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND status = 2 ORDER BY flow, seq LIMIT $3`),
 		orphans: in(`(SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND NOT accepted AND stored_at < $3

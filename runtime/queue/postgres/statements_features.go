@@ -2,18 +2,19 @@ package postgres
 
 import "strings"
 
-// featureStatements need the additions of addFeatures, and the last ones that of addMetadata.
+// featureStatements need the additions of addFeatures, addMetadata and addOutcomes.
 type featureStatements struct {
-	setCheckpoints, addAttempts   string
-	clearHistories                string
-	inspect, describe             string
-	scanIDs, scanJobs, scanDead   string
-	replaceResults, insertResults string
-	readResults, oldestResults    string
-	trimResults, countResults     string
-	addCallbacks, removeCallbacks string
-	callbacks                     string
-	dropResults, dropCallbacks    string
+	setCheckpoints, addAttempts    string
+	clearHistories                 string
+	inspect, describe              string
+	scanIDs, scanJobs, scanDead    string
+	insertOutcomes, updateOutcomes string
+	deleteOutcomes, withResults    string
+	readResults, listResults       string
+	addCallbacks, removeCallbacks  string
+	callbacks                      string
+	dropResults, dropCallbacks     string
+	dropOutcomes                   string
 
 	setMetadata, removeMetadata string
 	readMetadata, listMetadata  string
@@ -27,6 +28,9 @@ const (
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE NOT EXISTS (SELECT FROM $S.jobs WHERE $BY_SEQ) AND $BY_SEQ) LIMIT 1) AS e`
 	isAccepted = `e.seq <@ (SELECT accepted FROM $S.flows WHERE ` + isFlow + `)`
 )
+
+// outcomeColumns has the arguments of outcomeArgs.
+const outcomeColumns = `unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[]) AS u (n, at, bytes, outcome, body)`
 
 // byKey is bySeqOf for the table metadata.
 const byKey = `flow = $1 AND key BETWEEN u.key AND u.key ORDER BY key OFFSET 0`
@@ -65,29 +69,30 @@ func featureStatementsOf(in func(string) string) featureStatements {
 		scanJobs: scan(`$S.jobs WHERE`),
 		scanDead: scan(`$S.jobs WHERE status = 2 AND`),
 
-		replaceResults: in(`WITH gone AS (DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
-				SELECT at.ctid FROM unnest($2::bytea[]) AS u (id) CROSS JOIN LATERAL (SELECT ctid FROM $S.results WHERE $BY_ID) AS at))
-				RETURNING bytes)
-			UPDATE $S.flows SET results = results + $3 - (SELECT count(*) FROM gone),
-				result_bytes = result_bytes + $4 - (SELECT coalesce(sum(bytes), 0) FROM gone) WHERE ` + isFlow),
-		insertResults: in(`INSERT INTO $S.results (flow, turn, place, stored_at, bytes, body_sum, message_id, head, body)
-			SELECT $1::integer, $2::bigint, $3::bigint + u.place, u.at, u.bytes, u.sum, u.id, u.head, coalesce(u.body, '')
-			FROM unnest($4::bigint[], $5::bigint[], $6::bigint[], $7::bytea[], $8::bytea[], $9::bytea[])
-				WITH ORDINALITY AS u (at, bytes, sum, id, head, body, place)`),
-		// The server fetches a large body only if it sends it, because octet_length reads a header.
-		readResults: in(`SELECT head, CASE WHEN $3::bigint > 0 THEN body END, body_sum, n, total FROM (
-				SELECT r.*, u.n, sum(octet_length(r.body)) OVER (ORDER BY u.n ROWS UNBOUNDED PRECEDING) AS total
-				FROM unnest($2::bytea[]) WITH ORDINALITY AS u (id, n)
-				CROSS JOIN LATERAL (SELECT head, body, body_sum FROM $S.results WHERE $BY_ID) AS r) AS found
-			WHERE $3 = 0 OR total - octet_length(body) < $3`),
-		oldestResults: in(`SELECT epoch, writer, (` + serverTime + `), results, result_bytes,
-				coalesce(r.turn, 0), coalesce(r.place, 0), coalesce(r.stored_at, 0), coalesce(r.bytes, 0)
+		insertOutcomes: in(`INSERT INTO $S.done (flow, seq, result_at, result_bytes, outcome, body)
+			SELECT $1::integer, u.n, u.at, u.bytes, u.outcome, nullif(u.body, '') FROM ` + outcomeColumns),
+		updateOutcomes: in(`UPDATE $S.done AS d SET result_at = u.at, result_bytes = u.bytes, outcome = u.outcome,
+				body = CASE WHEN u.bytes > 0 THEN coalesce(nullif(u.body, ''), d.body) END
+			FROM ` + outcomeColumns + ` CROSS JOIN LATERAL (SELECT ctid FROM $S.done WHERE $BY_SEQ) AS at WHERE d.ctid = at.ctid`),
+		deleteOutcomes: in(`DELETE FROM $S.done WHERE ctid = ANY(ARRAY(
+			SELECT at.ctid FROM unnest($2::int8multirange) AS u (r)
+			CROSS JOIN LATERAL (SELECT ctid FROM $S.done WHERE $IN_RANGE) AS at))`),
+		withResults: in(`SELECT e.* FROM (SELECT d.seq AS n FROM unnest($2::int8multirange) AS u (r)
+				CROSS JOIN LATERAL (SELECT seq, result_bytes FROM $S.done WHERE $IN_RANGE) AS d WHERE d.result_bytes > 0) AS u
+			CROSS JOIN LATERAL (SELECT $ENTRY FROM $S.ids WHERE $BY_SEQ) AS e`),
+		// The server fetches a large body only if it sends it.
+		readResults: in(`SELECT place, seq, outcome, CASE WHEN $3::bigint > 0 THEN body END, total FROM (
+				SELECT u.place, d.*, sum(d.result_bytes - $4) OVER (ORDER BY u.place ROWS UNBOUNDED PRECEDING) AS total
+				FROM (SELECT u.place, i.seq AS n FROM unnest($2::bytea[]) WITH ORDINALITY AS u (id, place)
+					CROSS JOIN LATERAL (SELECT seq FROM $S.ids WHERE $BY_ID) AS i) AS u
+				CROSS JOIN LATERAL (SELECT seq, result_bytes, outcome, body FROM $S.done WHERE $BY_SEQ) AS d WHERE d.result_bytes > 0) AS found
+			WHERE $3 = 0 OR total - (result_bytes - $4) < $3`),
+		listResults: in(`SELECT f.results, f.result_bytes, coalesce(u.n, 0), coalesce(u.result_at, 0), coalesce(u.result_bytes, 0),
+				(SELECT message_id FROM $S.ids WHERE $BY_SEQ)
 			FROM $S.flows AS f LEFT JOIN LATERAL (
-				SELECT turn, place, stored_at, bytes FROM $S.results WHERE flow = $1 ORDER BY flow, turn, place LIMIT $2) AS r ON true
+				SELECT seq AS n, result_at, result_bytes FROM $S.done WHERE flow = $1 AND result_bytes > 0 AND (result_at, seq) > ($2, $3)
+				ORDER BY flow, result_at, seq LIMIT $4) AS u ON true
 			WHERE f.` + isFlow),
-		trimResults: in(`DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
-			SELECT ctid FROM $S.results WHERE flow = $1 AND turn <= $2 AND (turn < $2 OR place <= $3) ORDER BY flow, turn, place))`),
-		countResults: in(`UPDATE $S.flows SET results = $2, result_bytes = $3 WHERE ` + isFlow),
 
 		addCallbacks: in(`WITH f AS (
 				UPDATE $S.flows SET callbacks = callbacks + $3, last_callback = last_callback + $3 WHERE ` + isFlow + ` RETURNING last_callback)
@@ -104,6 +109,7 @@ func featureStatementsOf(in func(string) string) featureStatements {
 
 		dropResults: in(`DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
 			SELECT ctid FROM $S.results WHERE flow = $1 ORDER BY flow, turn, place LIMIT $2))`),
+		dropOutcomes: in(`DELETE FROM $S.done WHERE ctid = ANY(ARRAY(SELECT ctid FROM $S.done WHERE flow = $1 ORDER BY flow, seq LIMIT $2))`),
 		dropCallbacks: in(`DELETE FROM $S.callbacks WHERE ctid = ANY(ARRAY(
 			SELECT ctid FROM $S.callbacks WHERE flow = $1 ORDER BY flow, number LIMIT $2))`),
 

@@ -34,6 +34,7 @@ type flowRow struct {
 	writer       string
 	secret       []byte
 	format       uint64
+	results      queue.ResultTotals
 }
 
 // maxAcceptedSpans keeps flows.accepted small. An accept that does not fit updates the job's row.
@@ -54,17 +55,18 @@ type transaction struct {
 	audit      []queue.AuditLine
 	compaction *compaction
 	compacted  int
+	// maintenance is set if the transaction changes nothing that a backup would miss.
+	maintenance bool
 
 	history        []queue.JobAttempt
 	endedHistories []int64 // sequences
 	checkpoints    map[int64][]byte
-	results        []queue.StoredResult
-	endedResults   []string // ids; see ledger.Change.EndsResult
 	callbacks      []queue.Callback
 	delivered      []int64           // numbers of callbacks
 	metadata       map[string][]byte // see sealMetadata
-	trim           trimPlan
-	staged         stagedOutcomes
+	// retypedTombstones are the rows in ids of the unsettled jobs that a migration has given their types.
+	retypedTombstones []*trackedEntry
+	staged            stagedOutcomes
 
 	serverTime, receivedAt time.Time // see rowCache
 }
@@ -126,30 +128,30 @@ func (q *Queue) checkEpoch(epoch queue.Epoch, flow flowRow) error {
 
 // begin opens the transaction, locks the flow's row and fetches what the group's operations name.
 func (t *transaction) begin(ctx context.Context, group []*operation) error {
-	var ids [][]byte
-	var seqs []int64
+	var ids []string
 	var refs []queue.JobRef
 	for _, op := range group {
-		for _, id := range op.Body.ids {
-			if !t.view.fetchedIDs[id] {
-				t.view.fetchedIDs[id] = true
-				ids = append(ids, []byte(id))
-			}
-		}
-		for _, ref := range op.Body.refs {
-			if !t.view.fetchedSeqs[ref.StoreSeq] {
-				t.view.fetchedSeqs[ref.StoreSeq] = true
-				seqs = append(seqs, ref.StoreSeq)
-			}
-		}
+		ids = append(ids, op.Body.ids...)
 		refs = append(refs, op.Body.refs...)
 	}
 	b := &pgx.Batch{}
 	b.Queue(t.sql.begin)
 	t.q.queueSearchSettings(b)
 	t.lock(b)
-	if len(ids) > 0 {
-		t.fetch(b, t.sql.byID, ids)
+	return t.fetchAll(ctx, b, ids, refs)
+}
+
+// fetchAll sends b with the look-ups of some ids and jobs.
+func (t *transaction) fetchAll(ctx context.Context, b *pgx.Batch, ids []string, refs []queue.JobRef) error {
+	if ids = t.view.unfetched(ids); len(ids) > 0 {
+		t.fetch(b, t.sql.byID, bytesOf(ids))
+	}
+	var seqs []int64
+	for _, ref := range refs {
+		if !t.view.fetchedSeqs[ref.StoreSeq] {
+			t.view.fetchedSeqs[ref.StoreSeq] = true
+			seqs = append(seqs, ref.StoreSeq)
+		}
 	}
 	if len(seqs) > 0 {
 		t.fetch(b, t.sql.bySeq, seqs)
@@ -158,16 +160,16 @@ func (t *transaction) begin(ctx context.Context, group []*operation) error {
 		return fmt.Errorf("reading: %w", err)
 	}
 	// Look up by id the references that no sequence matched, such as jobs stored by the same batch.
-	missing := t.view.missing(refs)
+	var missing []string
+	for _, ref := range refs {
+		if t.view.byID[ref.MessageID] == nil && !t.view.fetchedIDs[ref.MessageID] {
+			missing = append(missing, ref.MessageID)
+		}
+	}
 	if len(missing) == 0 {
 		return nil
 	}
-	b = &pgx.Batch{}
-	t.fetch(b, t.sql.byID, bytesOf(missing))
-	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
-		return fmt.Errorf("reading: %w", err)
-	}
-	return nil
+	return t.fetchAll(ctx, &pgx.Batch{}, missing, nil)
 }
 
 func bytesOf(texts []string) [][]byte {
@@ -211,7 +213,8 @@ func scanFlow(row pgx.CollectableRow) (flowRow, error) {
 		writer  []byte
 		version int
 	)
-	if err := row.Scan(&epoch, &f.turn, &f.cursor, &f.stored, &f.dead, &f.audited, &f.accepted, &writer, &f.secret, &version); err != nil {
+	if err := row.Scan(&epoch, &f.turn, &f.cursor, &f.stored, &f.dead, &f.audited, &f.accepted, &writer, &f.secret,
+		&f.results.Results, &f.results.Bytes, &version); err != nil {
 		return flowRow{}, err
 	}
 	f.epoch, f.writer, f.format = queue.Epoch(epoch), string(writer), Format
@@ -260,9 +263,9 @@ func (t *transaction) put(change ledger.Change, b body) {
 	stored, dead := change.Growth()
 	t.flow.stored += stored
 	t.flow.dead += dead
-	if change.EndsResult() {
-		t.endedResults = append(t.endedResults, change.After.MessageID)
-	}
+	results, bytes := change.ResultGrowth()
+	t.flow.results.Results += results
+	t.flow.results.Bytes += bytes
 	if change.EndsHistory() {
 		t.endHistory(change.After.StoreSeq)
 	}
@@ -287,7 +290,6 @@ func (t *transaction) addPlan(plan *ledger.Plan) {
 		t.checkpoints[c.StoreSeq] = c.Data
 	}
 	t.history = append(t.history, plan.History...)
-	t.results = append(t.results, plan.Results...)
 	t.callbacks = append(t.callbacks, plan.Callbacks...)
 }
 
@@ -306,7 +308,7 @@ func (t *transaction) updateAccepted() {
 	}
 	t.acceptedOrSettled = slices.Clone(before)
 	for _, h := range t.view.order {
-		if h.after.Settled() || h.forgotten || h.dirty && h.after.Accepted {
+		if h.after.Settled() || h.removed || h.dirty && h.after.Accepted {
 			t.acceptedOrSettled.add(h.after.StoreSeq)
 		}
 	}
@@ -316,7 +318,7 @@ func (t *transaction) updateAccepted() {
 	}
 	t.flow.accepted = slices.Clone(t.before.accepted)
 	for _, h := range t.view.order {
-		if !h.dirty || !h.after.Accepted || h.after.Settled() || h.forgotten {
+		if !h.dirty || !h.after.Accepted || h.after.Settled() || h.removed {
 			continue
 		}
 		if with := slices.Clone(t.flow.accepted); !with.has(h.after.StoreSeq) {
@@ -345,8 +347,7 @@ func (t *transaction) commit(ctx context.Context, begin bool) error {
 	w.entries(t)
 	w.history(t.history)
 	w.checkpoints(t.checkpoints)
-	w.results(t.results, t.endedResults, t.before.turn+1)
-	w.trim(t.trim)
+	w.outcomes(t.view.order)
 	w.callbacks(t.callbacks, t.delivered)
 	w.metadata(t.metadata)
 	w.workers(t.workers)

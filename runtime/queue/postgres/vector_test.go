@@ -21,7 +21,7 @@ func TestMemoryOfABatchOfUnlikeJobs(t *testing.T) {
 			b.payload = make([]byte, large)
 		}
 		ref := queue.JobRef{MessageID: fmt.Sprintf("job-%d", i), StoreSeq: int64(i + 1)}
-		entries[i] = &trackedEntry{after: ledger.Entry{JobRef: ref, Status: ledger.Stored, PayloadBytes: len(b.payload)}, body: b, inserted: true}
+		entries[i] = &trackedEntry{after: ledger.Entry{JobRef: ref, Status: ledger.Stored, PayloadBytes: len(b.payload)}, body: b}
 	}
 	w := writer{b: &pgx.Batch{}, sql: &statements{}}
 	w.insertJobs(entries)

@@ -3,7 +3,6 @@ package postgres
 import (
 	"errors"
 
-	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
@@ -21,14 +20,14 @@ type view struct {
 
 // trackedEntry is the current value of an entry, and how the transaction has changed it.
 type trackedEntry struct {
-	after       ledger.Entry
-	body        body // of a new entry
-	inserted    bool // by this transaction
-	wasSettled  bool // it was a tombstone before
-	dirty       bool
-	forgotten   bool // replaced by a later entry of the view; after is its last value
-	needsUpdate bool // flows.accepted alone cannot record the change
+	before, after ledger.Entry // before is zero if the transaction inserts it
+	body          body         // of a new entry
+	dirty         bool
+	removed       bool // after is its last value; a later entry of the view may have its id
+	needsUpdate   bool // flows.accepted alone cannot record the change
 }
+
+func (h *trackedEntry) inserted() bool { return h.before.StoreSeq == 0 }
 
 var errNotFetched = errors.New("postgres queue: an entry was asked for that was not fetched")
 
@@ -44,9 +43,9 @@ func cachedView(cached map[string]*trackedEntry, size int) *view {
 // addFetched adds a fetched entry. A job's row takes precedence over its tombstone.
 func (v *view) addFetched(e ledger.Entry) {
 	if known := v.bySeq[e.StoreSeq]; known == nil {
-		v.add(&trackedEntry{after: e, wasSettled: e.Settled()})
-	} else if known.wasSettled && !e.Settled() {
-		known.after, known.wasSettled = e, false
+		v.add(&trackedEntry{before: e, after: e})
+	} else if known.before.Settled() && !e.Settled() {
+		known.before, known.after = e, e
 	}
 }
 
@@ -62,12 +61,12 @@ func (v *view) add(h *trackedEntry) {
 func (v *view) put(change ledger.Change, b body) {
 	h, before := v.byID[change.After.MessageID], change.Before
 	if change.Forgets() {
-		h.dirty, h.forgotten = true, true
+		h.dirty, h.removed = true, true
 		return
 	}
-	if h == nil || h.forgotten {
+	if h == nil || h.removed {
 		before = asInserted(change.After)
-		h = &trackedEntry{after: change.After, body: b, inserted: true}
+		h = &trackedEntry{after: change.After, body: b}
 		v.add(h)
 	}
 	before.Accepted = change.After.Accepted
@@ -95,24 +94,24 @@ func hasDefaultTombstone(e ledger.Entry) bool {
 	return e.Status == ledger.Confirmed && e.Accepted && e.Attempts == 0 && e.Uncounted == 0
 }
 
-// missing returns the ids of the refs that were not found by sequence, and marks them as fetched.
-func (v *view) missing(refs []queue.JobRef) (ids []string) {
-	for _, ref := range refs {
-		if v.byID[ref.MessageID] == nil && !v.fetchedIDs[ref.MessageID] {
-			v.fetchedIDs[ref.MessageID] = true
-			ids = append(ids, ref.MessageID)
+// unfetched returns those of the ids that were not fetched yet, and marks them as fetched.
+func (v *view) unfetched(ids []string) (rest []string) {
+	for _, id := range ids {
+		if !v.fetchedIDs[id] {
+			v.fetchedIDs[id] = true
+			rest = append(rest, id)
 		}
 	}
-	return ids
+	return rest
 }
 
 // ByID implements ledger.View.
 func (v *view) ByID(id string) (ledger.Entry, bool, error) {
 	if h := v.byID[id]; h != nil {
-		return h.after, true, nil
+		return h.after, !h.removed, nil
 	}
 	if h := v.cached[id]; h != nil {
-		v.add(&trackedEntry{after: h.after, wasSettled: h.after.Settled()})
+		v.add(&trackedEntry{before: h.after, after: h.after})
 		return h.after, true, nil
 	}
 	if v.cached == nil && !v.fetchedIDs[id] {
@@ -124,7 +123,7 @@ func (v *view) ByID(id string) (ledger.Entry, bool, error) {
 // BySequence implements ledger.View.
 func (v *view) BySequence(seq int64) (ledger.Entry, bool, error) {
 	if h := v.bySeq[seq]; h != nil {
-		return h.after, true, nil
+		return h.after, !h.removed, nil
 	}
 	if !v.fetchedSeqs[seq] {
 		return ledger.Entry{}, false, errNotFetched

@@ -6,18 +6,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// Apply implements queue.WorkQueue. On a full disk it gives up history, summaries and then the bodies
-// of results, so that jobs can still finish. The caller gives up new jobs and checkpoints first.
+// Apply implements queue.WorkQueue. On a full disk it gives up history and then the bodies of
+// results, so that jobs can still finish. The caller gives up new jobs and checkpoints first.
 func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
-	commit := summaries.Take(ctx)
 	omitted := 0
 	for {
-		result, err := q.apply(ctx, epoch, batch, commit)
+		result, err := q.apply(ctx, epoch, batch)
 		if err == nil {
 			result.OmittedResults = omitted
 		}
@@ -29,8 +27,6 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			return result, err
 		case len(batch.History) > 0:
 			batch.History = nil
-		case commit != nil:
-			commit = nil
 		case slices.ContainsFunc(batch.Results, func(r queue.JobResult) bool { return len(r.Body) > 0 }):
 			batch.Results, omitted = withoutBodies(batch.Results)
 		default:
@@ -51,7 +47,7 @@ func withoutBodies(results []queue.JobResult) (_ []queue.JobResult, omitted int)
 }
 
 // apply copies the jobs before it queues the write, so that the transaction owns their bytes.
-func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch, commit *summaries.Commit) (queue.Result, error) {
+func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	checked, err := ledger.Check(batch)
 	if err != nil {
 		return queue.Result{}, err
@@ -80,7 +76,6 @@ func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch,
 			t.put(change, b)
 		}
 		t.addPlan(&plan)
-		t.addSummaries(ledger.Summaries(commit, plan.Changes...))
 		if workers := checked.Workers(); workers != nil {
 			t.workers = workers
 		}
@@ -138,6 +133,14 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 	return err
 }
 
+// Erase implements queue.FeatureQueue.
+func (q *Queue) Erase(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
+	_, err := q.applyAudited(ctx, epoch, ref, queue.AuditErase, audit, func(v ledger.View, _ time.Time) (ledger.Change, error) {
+		return ledger.Erase(v, ref)
+	})
+	return err
+}
+
 // AcceptOrphan implements queue.FeatureQueue.
 func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
 	_, err := q.applyAudited(ctx, epoch, ref, queue.AuditAcceptOrphan, audit, func(v ledger.View, now time.Time) (ledger.Change, error) {
@@ -150,24 +153,16 @@ func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.J
 func (q *Queue) applyAudited(
 	ctx context.Context, epoch queue.Epoch, ref queue.JobRef, action, text string, plan func(ledger.View, time.Time) (ledger.Change, error),
 ) (ledger.Change, error) {
-	commit := summaries.Take(ctx)
 	var change ledger.Change
 	do := func(t *transaction, now time.Time) (err error) {
 		if change, err = plan(t.view, now); err != nil {
 			return err
 		}
 		t.put(change, body{})
-		t.addSummaries(ledger.Summaries(commit, change))
-		t.addAudit(queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)})
+		t.addAudit(queue.AuditLine{At: now, Action: action, JobRef: change.Before.JobRef, Text: ledger.CutText(text)})
 		return nil
 	}
-	work := operationBody{ids: []string{ref.MessageID}, do: do}
-	err := q.write(&operation{Ctx: ctx, Epoch: epoch, Body: work})
-	if commit != nil && sqlState(err) == diskFull {
-		commit = nil
-		err = q.write(&operation{Ctx: ctx, Epoch: epoch, Body: work})
-	}
-	if err != nil {
+	if err := q.write(&operation{Ctx: ctx, Epoch: epoch, Body: operationBody{ids: []string{ref.MessageID}, do: do}}); err != nil {
 		return ledger.Change{}, err
 	}
 	return change, nil
@@ -177,7 +172,7 @@ func (q *Queue) applyAudited(
 func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int, error) {
 	var done *transaction
 	do := func(t *transaction, now time.Time) error {
-		done = t
+		done, t.maintenance = t, true
 		if limit > 0 {
 			t.compaction = &compaction{until: now.Add(-time.Duration(q.window.Load())).UnixNano(), limit: limit}
 		}

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -36,7 +37,8 @@ func checkRowsAffected(tag pgconn.CommandTag, rows int) error {
 // updateFlow queues the update of the flow's row, which aborts the transaction if t.before is stale.
 func (w *writer) updateFlow(t *transaction) {
 	w.b.Queue(w.sql.updateFlow, w.flow, t.flow.cursor, t.flow.stored, t.flow.dead, t.flow.audited, t.flow.accepted,
-		t.before.turn, int64(t.before.epoch), []byte(t.before.writer), Format, t.flow.turn).QueryRow(func(row pgx.Row) error {
+		t.before.turn, int64(t.before.epoch), []byte(t.before.writer), Format, t.flow.turn,
+		t.flow.results.Results, t.flow.results.Bytes).QueryRow(func(row pgx.Row) error {
 		return row.Scan(nil, &t.q.flowPage)
 	})
 }
@@ -68,30 +70,32 @@ func (w *writer) commit(t *transaction) {
 func (w *writer) entries(t *transaction) {
 	var newIDs, newJobs, updatedJobs, updatedIDs []*trackedEntry
 	var deletedJobs, settledSeqs []int64
-	w.forget(t.view.order)
+	w.remove(t.view.order)
 	for _, h := range t.view.order {
-		if !h.dirty || h.forgotten {
+		if !h.dirty || h.removed {
 			continue
 		}
-		if h.inserted {
+		if h.inserted() {
 			newIDs = append(newIDs, h)
 		}
-		switch settled := h.after.Settled(); {
-		case settled && !h.wasSettled && !h.inserted:
-			deletedJobs = append(deletedJobs, h.after.StoreSeq)
-			fallthrough
-		case settled && !h.wasSettled:
-			if hasDefaultTombstone(h.after) {
-				settledSeqs = append(settledSeqs, h.after.StoreSeq)
-			} else {
+		switch {
+		case h.before.Settled():
+			if tombstoneOf(h.before) != tombstoneOf(h.after) {
 				updatedIDs = append(updatedIDs, h)
 			}
-		case settled:
-			updatedIDs = append(updatedIDs, h)
-		case h.inserted:
-			newJobs = append(newJobs, h)
-			fallthrough
+		case h.after.Settled():
+			if !h.inserted() {
+				deletedJobs = append(deletedJobs, h.after.StoreSeq)
+			}
+			if !hasDefaultTombstone(h.after) {
+				updatedIDs = append(updatedIDs, h)
+			} else if h.after.Aging() {
+				settledSeqs = append(settledSeqs, h.after.StoreSeq)
+			}
 		default:
+			if h.inserted() {
+				newJobs = append(newJobs, h)
+			}
 			if h.needsUpdate {
 				updatedJobs = append(updatedJobs, h)
 			}
@@ -105,22 +109,36 @@ func (w *writer) entries(t *transaction) {
 	if len(deletedJobs) > 0 {
 		w.expectRows(len(deletedJobs), w.sql.deleteJobs, w.flow, rangesOf(deletedJobs))
 	}
-	w.updateIDs(updatedIDs)
+	w.updateIDs(slices.Concat(updatedIDs, t.retypedTombstones))
 	if len(settledSeqs) > 0 {
 		w.expectRows(1, w.sql.insertSettlement, w.flow, t.now.UnixNano(), t.before.turn+1, int64(len(settledSeqs)), rangesOf(settledSeqs))
 	}
 }
 
-// forget deletes the rows of the replaced jobs, which frees their ids for the inserts. None has a row
-// in settlements, which holds only confirmed jobs.
-func (w *writer) forget(entries []*trackedEntry) {
-	var ids, jobs []int64
+// tombstoneOf returns what the table ids has of a settled entry.
+func tombstoneOf(e ledger.Entry) ledger.Entry {
+	e.Outcome = nil
+	return e
+}
+
+// remove deletes the rows of the removed entries, which frees their ids for the inserts.
+func (w *writer) remove(entries []*trackedEntry) {
+	var ids, jobs, settled []int64
+	first, last := int64(math.MaxInt64), int64(math.MinInt64)
 	for _, h := range entries {
-		if h.forgotten {
-			ids = append(ids, h.after.StoreSeq)
+		e := &h.before
+		if !h.removed {
+			continue
 		}
-		if h.forgotten && !h.wasSettled {
-			jobs = append(jobs, h.after.StoreSeq)
+		ids = append(ids, e.StoreSeq)
+		if !e.Settled() {
+			jobs = append(jobs, e.StoreSeq)
+		}
+		// A confirmed job is removed only with its result, which has the time of its settlement.
+		if inSettlement := e.Aging() && e.Since.IsZero(); inSettlement && e.Outcome.HasResult() {
+			settled = append(settled, e.StoreSeq)
+			at := e.Outcome.Result.StoredAt.UnixNano()
+			first, last = min(first, at), max(last, at)
 		}
 	}
 	if len(jobs) > 0 {
@@ -128,6 +146,10 @@ func (w *writer) forget(entries []*trackedEntry) {
 	}
 	if len(ids) > 0 {
 		w.expectRows(len(ids), w.sql.deleteIDs, w.flow, rangesOf(ids))
+	}
+	if len(settled) > 0 {
+		w.b.Queue(w.sql.deleteSettlements, w.flow, first, last, rangesOf(settled))
+		w.b.Queue(w.sql.shrinkSettlements, w.flow, first, last, rangesOf(settled))
 	}
 }
 

@@ -102,6 +102,7 @@ func Run(t *testing.T, b Backend) {
 		{"Checkpoints", checkpoints},
 		{"Inspection", inspections},
 		{"Results", results},
+		{"FinishedJobs", finishedJobs},
 		{"Callbacks", callbacks},
 		{"Metadata", metadata},
 		{"Combinations", combinations},

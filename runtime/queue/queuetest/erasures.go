@@ -1,8 +1,6 @@
 package queuetest
 
 import (
-	"slices"
-
 	"pgregory.net/rapid"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -110,14 +108,14 @@ func (w *walk) erase(rt *rapid.T) {
 
 func (m *model) erase(r queue.JobRef) error {
 	j, known := m.jobs[r.MessageID]
-	hasResult := slices.ContainsFunc(m.results, func(s queue.StoredResult) bool { return s.JobRef == r })
 	switch {
 	case known && j.seq == r.StoreSeq && j.settled():
-		j.history = nil
+		j.history, j.result = nil, queue.StoredResult{}
 		m.jobs[r.MessageID] = j
-	case known || !hasResult:
+	case r.StoreSeq > 0 && m.forgotten[r.MessageID].seq == r.StoreSeq:
+		delete(m.forgotten, r.MessageID)
+	default:
 		return queue.ErrNotFound
 	}
-	m.results = slices.DeleteFunc(slices.Clone(m.results), func(s queue.StoredResult) bool { return s.MessageID == r.MessageID })
 	return nil
 }

@@ -33,6 +33,7 @@ var features = []struct {
 	{"a result", func(f *fixture, id string) {
 		f.confirmWith(resultOf(f.storeWith(id, "ann", protocol.Schedule{}), "42"))
 	}},
+	{"a large result with a log", func(f *fixture, id string) { f.succeed(f.storeTask(id), 5000, 3000) }},
 	{"a callback", func(f *fixture, id string) { f.apply(queue.Batch{Confirms: f.store(id), Callbacks: true}) }},
 }
 
@@ -43,15 +44,15 @@ var featureSnapshots = []scenario{
 			for _, id := range ids {
 				all = append(all, f.inspect(id), f.result(id))
 			}
-			_, totals := f.trim(keepAll, 1)
-			return append(all, f.snapshot(ids...), f.callbacks(), totals, f.state.DeadKeys, f.export(nil))
+			oldest, totals := f.listResults(queue.ResultInfo{}, 100)
+			return append(all, f.snapshot(ids...), f.callbacks(), oldest, totals, f.state.DeadKeys, f.export(nil))
 		}
 		rows, g := f.load(), f.emptyQueue()
 		g.fails("importing", g.restore(f.export(nil), nil), nil)
 		g.equal("rows", g.load(), rows)
 		g.checkAcrossRestart(func() { g.equal("contents", all(g), all(f)) })
 		for _, each := range []*fixture{f, g} {
-			each.trim(queue.ResultBounds{}, 1)
+			each.trim(1)
 			each.apply(queue.Batch{Confirms: []queue.JobRef{rows[0].JobRef}, Results: []queue.JobResult{resultOf(rows[0].JobRef, "x")}, Callbacks: true})
 			each.clock.Advance(window)
 			each.compact(100)
@@ -62,7 +63,7 @@ var featureSnapshots = []scenario{
 		f.useEveryFeature()
 		want := f.export(nil)
 		f.equal("export", f.export(func() {
-			f.trim(queue.ResultBounds{}, 100)
+			f.trim(100)
 			f.removeCallbacks(1)
 			f.apply(queue.Batch{History: []queue.JobAttempt{f.attemptOf(ref("dead", f.cursor), 3)}, Confirms: f.store("late"), Callbacks: true})
 		}), want)
@@ -84,7 +85,7 @@ var featureSnapshots = []scenario{
 	}},
 }
 
-// useEveryFeature returns the ids that it used. It leaves two results, of which the older has lost
+// useEveryFeature returns the ids that it used. It leaves three results, of which the oldest has lost
 // its id, and two callbacks, whose successor was delivered.
 func (f *fixture) useEveryFeature() []string {
 	f.useDefaults()

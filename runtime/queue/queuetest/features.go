@@ -3,6 +3,7 @@ package queuetest
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -127,13 +128,28 @@ func (f *fixture) result(id string) queue.StoredResult {
 	return result
 }
 
-func (f *fixture) trim(bounds queue.ResultBounds, limit int) (int, queue.ResultTotals) {
+func (f *fixture) listResults(after queue.ResultInfo, limit int) ([]queue.ResultInfo, queue.ResultTotals) {
 	f.Helper()
-	removed, left, err := f.features().TrimResults(f.Context(), f.epoch, bounds, limit)
-	if err != nil {
-		f.Fatalf("trimming results: %v", err)
+	results, totals, err := f.features().ListResults(f.Context(), after, limit)
+	f.fails("listing results", err, nil)
+	return append([]queue.ResultInfo(nil), results...), totals
+}
+
+// never is a forgetAfter that keeps every id.
+const never = time.Duration(math.MaxInt64)
+
+func (f *fixture) removeResults(forgetAfter time.Duration, refs ...queue.JobRef) {
+	f.Helper()
+	f.fails("removing results", f.features().RemoveResults(f.Context(), f.epoch, refs, forgetAfter), nil)
+}
+
+// trim removes the oldest results, and keeps their ids.
+func (f *fixture) trim(limit int) {
+	f.Helper()
+	oldest, _ := f.listResults(queue.ResultInfo{}, limit)
+	for _, r := range oldest {
+		f.removeResults(never, r.JobRef)
 	}
-	return removed, left
 }
 
 // callbacks returns all pending callbacks.

@@ -17,7 +17,7 @@ type model struct {
 	jobs    map[string]modelJob
 	workers []protocol.Incarnation
 
-	results      []queue.StoredResult // oldest first
+	forgotten    map[string]modelJob // kept only for their results
 	callbacks    []queue.Callback
 	lastCallback int64
 	named        []string // the ids that the current batch has named, in order
@@ -40,6 +40,8 @@ type modelJob struct {
 	cancelRequested bool
 	checkpoint      string
 	history         []queue.Attempt
+	jobType         string
+	result          queue.StoredResult
 }
 
 // state is the job as Lookup reports it.
@@ -61,7 +63,7 @@ func (j modelJob) settled() bool {
 // apply returns what the store must answer; on an error the model is as before.
 func (m *model) apply(b queue.Batch, now time.Time) (queue.Result, error) {
 	next := *m
-	next.jobs, next.named = maps.Clone(m.jobs), nil
+	next.jobs, next.forgotten, next.named = maps.Clone(m.jobs), maps.Clone(m.forgotten), nil
 	result, err := next.run(b, now)
 	if b.Callbacks {
 		next.callBack(m.jobs, now)
@@ -88,7 +90,9 @@ func (m *model) run(b queue.Batch, now time.Time) (queue.Result, error) {
 			if r.Schedule != nil {
 				j.schedule = *r.Schedule
 			}
+			j.jobType = r.Job.Headers["ce-type"]
 			m.jobs[r.Job.MessageID] = j
+			delete(m.forgotten, r.Job.MessageID)
 			result.Stores = append(result.Stores, queue.StoreResult{StoreSeq: m.cursor, Verdict: protocol.StoredNew})
 			continue
 		}
@@ -137,7 +141,7 @@ func (m *model) run(b queue.Batch, now time.Time) (queue.Result, error) {
 	for _, r := range b.Confirms {
 		if err := m.with(r, func(j *modelJob) {
 			if !j.settled() {
-				m.keepResult(b, r, j.submitter, now)
+				j.keepResult(b, r, now)
 			}
 			j.settle(queue.StatusConfirmed, now)
 		}); err != nil {
@@ -204,7 +208,6 @@ func (m *model) drop(r queue.JobRef, now time.Time) error {
 		return queue.ErrNotFound
 	}
 	j.settle(queue.StatusDropped, now)
-	m.endResult(r.MessageID)
 	m.jobs[r.MessageID] = j
 	return nil
 }

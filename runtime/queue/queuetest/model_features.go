@@ -2,6 +2,7 @@ package queuetest
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -38,16 +39,25 @@ func (j *modelJob) record(a queue.Attempt) {
 }
 
 // keepResult stores the result of a job that the batch is about to confirm, if it has one.
-func (m *model) keepResult(b queue.Batch, r queue.JobRef, submitter string, now time.Time) {
+func (j *modelJob) keepResult(b queue.Batch, r queue.JobRef, now time.Time) {
 	if i := slices.IndexFunc(b.Results, func(result queue.JobResult) bool { return result.JobRef == r }); i >= 0 {
-		others := slices.DeleteFunc(slices.Clone(m.results), func(s queue.StoredResult) bool { return s.MessageID == r.MessageID })
-		m.results = append(others, queue.StoredResult{JobResult: b.Results[i], Submitter: submitter, StoredAt: now}) //nolint:gocritic // a new slice
+		j.result = queue.StoredResult{JobResult: b.Results[i], Submitter: j.submitter, StoredAt: now}
 	}
 }
 
-// endResult removes the result of an earlier job of the id.
-func (m *model) endResult(id string) {
-	m.results = slices.DeleteFunc(slices.Clone(m.results), func(s queue.StoredResult) bool { return s.MessageID == id })
+// all returns the jobs, forgotten ones included.
+func (m *model) all() map[string]modelJob {
+	all := maps.Clone(m.jobs)
+	maps.Copy(all, m.forgotten)
+	return all
+}
+
+// forget ends the deduplication window of a job.
+func (m *model) forget(id string) {
+	if j := m.jobs[id]; j.result.MessageID != "" {
+		m.forgotten[id] = j
+	}
+	delete(m.jobs, id)
 }
 
 func (m *model) cancel(b queue.Batch, now time.Time) (err error) {
@@ -55,7 +65,6 @@ func (m *model) cancel(b queue.Batch, now time.Time) (err error) {
 		err = cmp.Or(err, m.withStored(c.JobRef, func(j *modelJob) {
 			if j.cancelRequested = true; c.Final {
 				j.settle(queue.StatusCancelled, now)
-				m.endResult(c.MessageID)
 			}
 		}))
 	}
@@ -71,21 +80,34 @@ func (m *model) callBack(before map[string]modelJob, now time.Time) {
 		}
 		m.lastCallback++
 		callback := queue.Callback{Number: m.lastCallback, JobRef: ref(id, j.seq), Status: j.status, Attempts: j.attempts, Key: j.schedule.Key, At: now}
+		callback.Type = j.jobType
 		callback.Reason = j.state().Reason
 		m.callbacks = append(slices.Clip(m.callbacks), callback)
 	}
 }
 
-func (m *model) trim(bounds queue.ResultBounds, limit int, now time.Time) (removed int, left queue.ResultTotals) {
-	for ; ; removed++ {
-		left = queue.ResultTotals{Results: int64(len(m.results)), TrimmedTo: left.TrimmedTo}
-		for _, r := range m.results {
-			left.Bytes += queue.ResultOverhead + int64(len(r.Body))
+func (m *model) results() (results []queue.ResultInfo, totals queue.ResultTotals) {
+	for _, j := range m.all() {
+		if r := j.result; r.MessageID != "" {
+			bytes := queue.ResultOverhead + int64(len(r.Body))
+			results = append(results, queue.ResultInfo{JobRef: r.JobRef, StoredAt: r.StoredAt, Bytes: bytes})
+			totals = queue.ResultTotals{Results: totals.Results + 1, Bytes: totals.Bytes + bytes}
 		}
-		if removed == limit || left.Results == 0 || left.Bytes <= bounds.MaxBytes && now.Sub(m.results[0].StoredAt) < bounds.MaxAge {
-			return removed, left
-		}
-		left.TrimmedTo = m.results[0].StoredAt
-		m.results = m.results[1:]
+	}
+	slices.SortFunc(results, queue.ResultInfo.Compare)
+	return results, totals
+}
+
+func (m *model) removeResult(r queue.JobRef, forgetAfter time.Duration, now time.Time) {
+	j, remembered := m.jobs[r.MessageID]
+	windowOver := !j.ages.IsZero() && now.Sub(j.ages) >= forgetAfter
+	switch {
+	case m.all()[r.MessageID].result.JobRef != r:
+	case !remembered || windowOver:
+		delete(m.jobs, r.MessageID)
+		delete(m.forgotten, r.MessageID)
+	default:
+		j.result = queue.StoredResult{}
+		m.jobs[r.MessageID] = j
 	}
 }

@@ -23,12 +23,10 @@ func (f *fixture) confirmWith(results ...queue.JobResult) {
 	f.apply(b)
 }
 
-var keepAll = queue.ResultBounds{MaxAge: 1000 * time.Hour, MaxBytes: 1 << 40}
-
 func (f *fixture) resultsAre(count, bodies int64) {
 	f.Helper()
-	removed, left := f.trim(keepAll, 100)
-	f.equal("removed and left", []any{removed, left}, []any{0, queue.ResultTotals{Results: count, Bytes: count*queue.ResultOverhead + bodies}})
+	all, totals := f.listResults(queue.ResultInfo{}, 100)
+	f.equal("listed and counted", []any{len(all), totals}, []any{int(count), queue.ResultTotals{Results: count, Bytes: count*queue.ResultOverhead + bodies}})
 }
 
 var results = []scenario{
@@ -74,15 +72,16 @@ var results = []scenario{
 			f.resultsAre(2, 9)
 		})
 	}},
-	{"a result outlives its id until the next job of that id has one", func(f *fixture) {
+	{"a result outlives its id until that is stored again", func(f *fixture) {
 		refs := f.store("a", "b")
 		f.confirmWith(resultOf(refs[0], "old"), resultOf(refs[1], "b"))
 		f.forget(refs...)
-		again := f.store("a")[0]
 		f.checkAcrossRestart(func() { f.equal("result", f.result("a").JobResult, resultOf(refs[0], "old")) })
+		again := f.store("a")[0]
+		f.checkAcrossRestart(func() { f.resultsAre(1, 1) })
 		f.confirmWith(resultOf(again, "newer"))
 		f.checkAcrossRestart(func() { f.resultsAre(2, 6) })
-		f.trim(queue.ResultBounds{}, 1)
+		f.trim(1)
 		f.equal("results", []queue.JobResult{f.result("a").JobResult, f.result("b").JobResult}, []queue.JobResult{resultOf(again, "newer"), {}})
 	}},
 	{"the largest, an empty and an omitted result come back as they were", func(f *fixture) {
@@ -97,32 +96,25 @@ var results = []scenario{
 			f.equal("others", []queue.JobResult{f.result("empty").JobResult, f.result("omitted").JobResult}, []queue.JobResult{resultOf(refs[1], ""), omitted})
 		})
 	}},
-	{"trimming takes the oldest results, by age and by bytes, up to its limit", func(f *fixture) {
+	{"results are listed by their time, in pages", func(f *fixture) {
 		refs := f.store(numbered("r", 5)...)
-		for _, i := range []int{4, 0, 3, 1, 2} {
-			f.confirmWith(resultOf(refs[i], "12345678"))
+		var want []queue.ResultInfo
+		for _, together := range [][]queue.JobRef{{refs[4]}, {refs[0], refs[3]}, {refs[1], refs[2]}} {
+			var results []queue.JobResult
+			for _, r := range together {
+				results = append(results, resultOf(r, "12345678"))
+				want = append(want, queue.ResultInfo{JobRef: r, StoredAt: f.clock.Now(), Bytes: queue.ResultOverhead + 8})
+			}
+			f.confirmWith(results...)
 			f.clock.Advance(time.Second)
 		}
-		const each = queue.ResultOverhead + 8
-		for _, step := range []struct {
-			bounds        queue.ResultBounds
-			limit, remove int
-			gone          string
-		}{
-			{queue.ResultBounds{}, 0, 0, "none"},
-			{queue.ResultBounds{MaxAge: 5*time.Second + 1, MaxBytes: 5 * each}, 9, 0, "none"},
-			{queue.ResultBounds{MaxAge: 5 * time.Second, MaxBytes: 5 * each}, 9, 1, "r-5"},
-			{queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 4*each - 1}, 9, 1, "r-1"},
-			{queue.ResultBounds{}, 2, 2, "r-2"},
-		} {
-			removed, left := f.trim(step.bounds, step.limit)
-			f.equal("removed", removed, step.remove)
-			f.equal("result of "+step.gone, f.result(step.gone), queue.StoredResult{})
-			f.reopen()
-			f.resultsAre(left.Results, 8*left.Results)
-		}
-		f.resultsAre(1, 8)
-		f.equal("newest", f.result("r-3").JobRef, refs[2])
+		f.checkAcrossRestart(func() {
+			first, _ := f.listResults(queue.ResultInfo{}, 2)
+			rest, _ := f.listResults(want[1], 9)
+			f.equal("pages", [][]queue.ResultInfo{first, rest}, [][]queue.ResultInfo{want[:2], want[2:]})
+		})
+		f.removeResults(never, refs[3], refs[3], ref("r-1", 2), ref("unknown", 99))
+		f.checkAcrossRestart(func() { f.resultsAre(4, 32) })
 	}},
 }
 

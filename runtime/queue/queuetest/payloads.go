@@ -13,7 +13,7 @@ import (
 var payloads = []scenario{
 	{string(FlippedPayloadBit), func(f *fixture) { damagedPayload(f, FlippedPayloadBit) }},
 	{string(MissingPayloadPart), func(f *fixture) { damagedPayload(f, MissingPayloadPart) }},
-	{"types are read from the headers", func(f *fixture) {
+	{"a job has the type of its headers", func(f *fixture) {
 		requests := requestsOf("long-headers", "dead", "untyped", "confirmed")
 		requests[0].Job.Headers = map[string]string{"ce-a": strings.Repeat("x", 5000), "ce-type": "mail"}
 		requests[1].Job.Headers = map[string]string{"ce-type": "charge"}
@@ -22,10 +22,14 @@ var payloads = []scenario{
 		f.apply(queue.Batch{Stores: requests})
 		f.deadLetter("failed", ref("dead", 2))
 		f.confirm(ref("confirmed", 4))
+		want := []string{"charge", "", "", "mail", ""}
+		if f.hasFeatures() {
+			want[2] = "charge"
+		}
 		for range 2 {
 			types, err := store.From(f.q).ReadTypes(f.Context(), []int64{2, 99, 4, 1, 3})
 			f.fails("reading types", err, nil)
-			f.equal("types", types, []string{"charge", "", "", "mail", ""})
+			f.equal("types", types, want)
 			f.reopen()
 		}
 	}},

@@ -17,7 +17,7 @@ import (
 func testModel(t *testing.T, b Backend) {
 	rapid.Check(t, func(rt *rapid.T) {
 		f := newFixture(t, rt, b)
-		w := &walk{fixture: f, rt: rt, model: model{jobs: map[string]modelJob{}}}
+		w := &walk{fixture: f, rt: rt, model: model{jobs: map[string]modelJob{}, forgotten: map[string]modelJob{}}}
 		rt.Repeat(map[string]func(*rapid.T){
 			"apply":       w.apply,
 			"apply again": w.apply,
@@ -167,7 +167,7 @@ func (w *walk) compact(rt *rapid.T) {
 		if gone++; w.model.jobs[id].ages.After(youngest) {
 			rt.Fatalf("compacted %q before older ones", id)
 		}
-		delete(w.model.jobs, id)
+		w.model.forget(id)
 	}
 	if gone != n {
 		rt.Fatalf("compacting claims %d, but %d are gone", n, gone)
@@ -175,7 +175,7 @@ func (w *walk) compact(rt *rapid.T) {
 }
 
 func (w *walk) advance(rt *rapid.T) {
-	w.clock.Advance(rapid.SampledFrom([]time.Duration{1, time.Second, window / 2, window}).Draw(rt, "by"))
+	w.clock.Advance(rapid.SampledFrom([]time.Duration{1, time.Second, window / 2, window, 24 * time.Hour}).Draw(rt, "by"))
 }
 
 func (w *walk) restart(rt *rapid.T) {
@@ -185,7 +185,7 @@ func (w *walk) restart(rt *rapid.T) {
 		got = append(got, row.JobRef)
 		j := w.model.jobs[row.MessageID]
 		if row.Attempts != j.attempts || row.Uncounted != j.uncounted || row.Accepted != j.accepted || row.PayloadBytes != len(j.payload) ||
-			row.Schedule != j.schedule || row.CancelRequested != j.cancelRequested {
+			row.Schedule != j.schedule || w.hasFeatures() && row.Type != j.jobType || row.CancelRequested != j.cancelRequested {
 			rt.Fatalf("row %+v, want %+v", row, j)
 		}
 	}

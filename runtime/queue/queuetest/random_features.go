@@ -3,6 +3,7 @@ package queuetest
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -35,6 +36,9 @@ func (w *walk) addFeatures(rt *rapid.T, b *queue.Batch) {
 	moment := func() time.Time { return pick(rt, "time", time.Time{}, w.in(0), w.in(time.Hour)) }
 	for i := range b.Stores {
 		b.Stores[i].Submitter = pick(rt, "submitter", "", "ann", "bob")
+		if rapid.Bool().Draw(rt, "typed") {
+			b.Stores[i].Job.Headers = map[string]string{"ce-type": "mail"}
+		}
 		if rapid.Bool().Draw(rt, "scheduled") {
 			b.Stores[i].Schedule = &protocol.Schedule{
 				NotBefore: moment(), Expires: moment(), Key: pick(rt, "key", walkKeys...), Priority: pick[protocol.Priority](rt, "priority", 0, 1, 2),
@@ -54,27 +58,35 @@ func (w *walk) addFeatures(rt *rapid.T, b *queue.Batch) {
 		b.Cancels = append(b.Cancels, queue.Cancel{JobRef: r, Final: rapid.Bool().Draw(rt, "final")})
 	}
 	if rapid.Bool().Draw(rt, "results") {
-		body := pick(rt, "body", "", "answer")
+		body := pick(rt, "body", "", "answer", strings.Repeat("large", 1000))
 		for _, r := range b.Confirms {
 			b.Results = append(b.Results, resultOf(r, body))
+		}
+	}
+	if rapid.Bool().Draw(rt, "successes") {
+		for _, r := range b.Confirms {
+			b.History = append(b.History, w.successOf(r, 13, 1000*int(r.StoreSeq%4)))
 		}
 	}
 	b.Callbacks = rapid.Bool().Draw(rt, "callbacks")
 }
 
-// tidy trims results and removes callbacks.
+// tidy removes results and callbacks.
 func (w *walk) tidy(rt *rapid.T) {
 	if !w.hasFeatures() {
 		return
 	}
-	bounds := queue.ResultBounds{MaxAge: pick(rt, "age", time.Second, window), MaxBytes: pick[int64](rt, "bytes", 0, 1030, 1<<20)}
-	limit := rapid.IntRange(0, 3).Draw(rt, "limit")
-	removed, left := w.trim(bounds, limit)
-	wantRemoved, wantLeft := w.model.trim(bounds, limit, w.clock.Now())
-	if left.TrimmedTo.IsZero() { // it is optional
-		wantLeft.TrimmedTo = time.Time{}
+	want, wantTotals := w.model.results()
+	got, totals := w.listResults(queue.ResultInfo{}, len(walkIDs))
+	w.alike(rt, "results", []any{got, totals}, []any{want, wantTotals})
+	refs, forgetAfter := drawRefs(rt, &w.model, "removals"), pick(rt, "forget after", 0, window, never)
+	if len(want) > 0 && rapid.Bool().Draw(rt, "remove the oldest") {
+		refs = append(refs, want[0].JobRef)
 	}
-	w.alike(rt, "trimming", []any{removed, left}, []any{wantRemoved, wantLeft})
+	w.removeResults(forgetAfter, refs...)
+	for _, r := range refs {
+		w.model.removeResult(r, forgetAfter, w.clock.Now())
+	}
 	numbers := rapid.SliceOfN(rapid.Int64Range(0, w.model.lastCallback+1), 0, 3).Draw(rt, "delivered")
 	w.removeCallbacks(numbers...)
 	w.model.callbacks = slices.DeleteFunc(w.model.callbacks, func(c queue.Callback) bool { return slices.Contains(numbers, c.Number) })
@@ -87,12 +99,9 @@ func (w *walk) inspectAll(rt *rapid.T) {
 		return
 	}
 	w.checkDetails(rt)
-	want := map[string]queue.StoredResult{}
-	for _, r := range w.model.results {
-		want[r.MessageID] = r
-	}
+	want := w.model.all()
 	for _, id := range walkIDs {
-		w.alike(rt, "result of "+id, w.result(id), want[id])
+		w.alike(rt, "result of "+id, w.result(id), want[id].result)
 	}
 	w.alike(rt, "callbacks", w.callbacks(), append([]queue.Callback(nil), w.model.callbacks...))
 }
@@ -109,8 +118,10 @@ func (w *walk) checkDetails(rt *rapid.T) {
 			j.history = nil
 		}
 		w.alike(rt, "details of "+id,
-			[]any{got.Status, got.Accepted, got.Schedule, got.CancelRequested, got.Submitter, got.History, got.CheckpointBytes},
-			[]any{j.status, j.accepted, j.schedule, j.cancelRequested, j.submitter, j.history, len(j.checkpoint)})
+			[]any{got.Status, got.Accepted, got.Schedule, got.CancelRequested, got.Submitter, got.History, got.CheckpointBytes, got.Type},
+			[]any{j.status, j.accepted, j.schedule, j.cancelRequested, j.submitter, j.history, len(j.checkpoint), j.jobType})
+	}
+	for _, j := range w.model.all() {
 		if (scan.Status == "" || scan.Status == j.status) && (scan.Key == "" || scan.Key == j.schedule.Key) {
 			matching = append(matching, j.seq)
 		}

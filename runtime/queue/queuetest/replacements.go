@@ -1,8 +1,6 @@
 package queuetest
 
 import (
-	"time"
-
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -41,7 +39,7 @@ func replacements() (scenarios []scenario) {
 			f.forget(first)
 			endings[status](f, f.store("a")[0])
 			f.checkAcrossRestart(func() {
-				_, left := f.trim(queue.ResultBounds{MaxAge: 24 * time.Hour, MaxBytes: 1 << 20}, 1)
+				_, left := f.listResults(queue.ResultInfo{}, 0)
 				f.equal("the result and the totals", []any{f.result("a"), left}, []any{queue.StoredResult{}, queue.ResultTotals{}})
 			})
 		})

@@ -46,12 +46,12 @@ type outcome struct {
 }
 
 // encode returns the body for an outcome. kept is the job's result, or nil.
-func encode(options Options, c queue.Callback, jobType string, kept *result) ([]byte, error) {
+func encode(options Options, c queue.Callback, kept *result) ([]byte, error) {
 	if c.Status == queue.StatusBatchCompleted {
 		return encodeCompletion(options, c)
 	}
 	return marshal(outcome{
-		Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, Sequence: c.StoreSeq, Key: c.Key, Type: jobType,
+		Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, Sequence: c.StoreSeq, Key: c.Key, Type: c.Type,
 		State: c.Status, Attempts: c.Attempts, Reason: c.Reason, At: c.At.UTC(), Result: kept,
 	})
 }

@@ -85,7 +85,7 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 				if _, again := got[a.MessageID]; again {
 					t.Errorf("%s is sent twice", a.MessageID)
 				}
-				body, encodeErr := encode(Options{}, a.Callback, "", kept)
+				body, encodeErr := encode(Options{}, a.Callback, kept)
 				var decoded outcome
 				if invalid := errors.Join(encodeErr, json.Unmarshal(body, &decoded)); invalid != nil {
 					t.Fatal(invalid)

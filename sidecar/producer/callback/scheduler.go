@@ -66,9 +66,8 @@ type read struct {
 // attempt is one request.
 type attempt struct {
 	queue.Callback
-	jobType string
-	scan    *pacedScan
-	began   time.Time
+	scan  *pacedScan
+	began time.Time
 }
 
 // answer is what became of an attempt. The zero value is a delivery.

@@ -24,7 +24,6 @@ type Flow interface {
 	ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error)
 	RemoveCallbacks(ctx context.Context, numbers []int64) error
 	Results(ctx context.Context, messageIDs []string, maxBytes int64) ([]queue.StoredResult, error)
-	JobTypes(ctx context.Context, refs []queue.JobRef) ([]string, error)
 }
 
 // Options configure a Sender.

@@ -72,7 +72,7 @@ func (f *fixture) finish(prefix string, n int) {
 		for i := range n {
 			f.last++
 			ref := queue.JobRef{MessageID: fmt.Sprint(prefix, "-", i), StoreSeq: f.last}
-			f.pending = append(f.pending, queue.Callback{Number: f.last, JobRef: ref, At: time.Now(), Status: queue.StatusConfirmed})
+			f.pending = append(f.pending, queue.Callback{Number: f.last, JobRef: ref, Type: "send", At: time.Now(), Status: queue.StatusConfirmed})
 		}
 	})
 	f.Wake()
@@ -126,10 +126,6 @@ func (f *fixture) Results(_ context.Context, ids []string, maxBytes int64) (resu
 		}
 	}
 	return results, nil
-}
-
-func (*fixture) JobTypes(_ context.Context, refs []queue.JobRef) ([]string, error) {
-	return slices.Repeat([]string{"send"}, len(refs)), nil
 }
 
 func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -388,7 +384,7 @@ func FuzzRetryAfter(f *testing.F) {
 func TestTheCompletionOfABatchHasItsCounts(t *testing.T) {
 	const counts = `"total":3,"counts":{"stored":0,"confirmed":2,"deadLettered":1,"dropped":0,"cancelled":0}`
 	c := queue.Callback{MessageID: "ann|may", StoreSeq: 7, Status: queue.StatusBatchCompleted, Reason: "{" + counts + "}", At: time.Unix(0, 0)}
-	body, err := encode(Options{Namespace: "shop", Flow: "orders"}, c, "", nil)
+	body, err := encode(Options{Namespace: "shop", Flow: "orders"}, c, nil)
 	want := `{"namespace":"shop","flow":"orders","id":"ann|may","batch":"may","state":"complete",` + counts + `,"at":"1970-01-01T00:00:00Z"}` + "\n"
 	if diff := cmp.Diff(want, string(body)) + cmp.Diff("dev.workpulling.batch.completed", eventType(c)); err != nil || diff != "" {
 		t.Errorf("error %v (-want +got):\n%s", err, diff)
@@ -412,7 +408,7 @@ func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
 		Number: 3, MessageID: "größe 1", StoreSeq: 7, Status: queue.StatusDeadLettered,
 		Attempts: 2, Reason: "broken", Key: "acme", At: time.Unix(1, 0),
 	}
-	body, err := encode(s.options, callback, "", nil)
+	body, err := encode(s.options, callback, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -132,13 +132,12 @@ func (s *session) startRequests(ctx context.Context, now time.Time) {
 	}
 	keys := s.keys
 	attempts := s.scheduler.start(now)
-	s.addTypes(ctx, attempts)
 	readResults(ctx, s.flow, attempts, func(a attempt, kept *result, err error) {
 		s.requests.Go(func() {
 			var got answer
 			if err != nil {
 				got = answer{err: err, remedy: queueRemedy}
-			} else if body, err := encode(s.sender.options, a.Callback, a.jobType, kept); err != nil {
+			} else if body, err := encode(s.sender.options, a.Callback, kept); err != nil {
 				got = answer{err: err}
 			} else {
 				got = s.sender.post(ctx, s.target, keys, a.Callback, body)
@@ -147,18 +146,6 @@ func (s *session) startRequests(ctx context.Context, now time.Time) {
 			signal(s.sender.woken)
 		})
 	})
-}
-
-// addTypes ignores errors, because a callback without the type is better than none.
-func (s *session) addTypes(ctx context.Context, attempts []attempt) {
-	refs := make([]queue.JobRef, len(attempts))
-	for i := range attempts {
-		refs[i] = attempts[i].JobRef
-	}
-	types, _ := s.flow.JobTypes(ctx, refs)
-	for i, name := range types {
-		attempts[i].jobType = name
-	}
 }
 
 func (s *session) status(now time.Time, queueErr error) Status {

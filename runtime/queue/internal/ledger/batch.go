@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -31,6 +32,7 @@ type Batch struct {
 
 type submission struct {
 	id           string
+	jobType      string
 	digest       queue.Digest
 	payloadBytes int
 	schedule     *protocol.Schedule
@@ -91,6 +93,8 @@ func Borrow(b queue.Batch) (Batch, error) {
 
 // copyOutputs checks and copies what handlers wrote: history, checkpoints and results.
 func (b *Batch) copyOutputs(from *queue.Batch) error {
+	b.history = slices.Grow(b.history, len(from.History))
+	b.results = slices.Grow(b.results, len(from.Results))
 	for _, a := range from.History {
 		b.history = append(b.history, queue.JobAttempt{JobRef: a.JobRef, Attempt: cutAttempt(a.Attempt)})
 	}
@@ -110,10 +114,10 @@ func (b *Batch) copyOutputs(from *queue.Batch) error {
 	return nil
 }
 
-// Bytes returns the size of the batch's checkpoints, results and failed answers.
+// Bytes returns the size of the batch's checkpoints, results, failed answers, logs and inputs.
 func (b *Batch) Bytes() (n int) {
 	for i := range b.history {
-		n += len(b.history[i].Output.Body)
+		n += len(b.history[i].Output.Body) + b.history[i].Bytes()
 	}
 	for i := range b.checkpoints {
 		n += len(b.checkpoints[i].Data)
@@ -126,9 +130,12 @@ func (b *Batch) Bytes() (n int) {
 
 func submissionOf(r *queue.StoreRequest) submission {
 	return submission{
-		id: r.Job.MessageID, digest: r.Digest, payloadBytes: len(r.Job.Payload), schedule: r.Schedule, submitter: r.Submitter, replaces: r.Replaces,
+		id: r.Job.MessageID, jobType: typeOf(r.Job.Headers), digest: r.Digest, payloadBytes: len(r.Job.Payload),
+		schedule: r.Schedule, submitter: r.Submitter, replaces: r.Replaces,
 	}
 }
+
+func typeOf(headers map[string]string) string { return cloudevents.Clip(cloudevents.TypeOf(headers)) }
 
 func (s *submission) scheduled() bool { return s.schedule != nil && !s.schedule.IsZero() }
 

@@ -6,12 +6,14 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// history plans the attempts of the jobs whose ids are remembered.
-func (p *planner) history(batch *Batch, plan *Plan) error {
-	for _, a := range batch.history {
+// history collects the attempts of the jobs whose ids are remembered.
+func (p *planner) history(batch *Batch) error {
+	for i := range batch.history {
+		a := &batch.history[i]
 		if err := p.update("record history", a.JobRef, func(e *Entry) bool {
-			if e.Status != Dropped { // a late attempt must not bring back what the drop has erased
-				plan.History = append(plan.History, a)
+			// A late attempt must not bring back what a drop has erased.
+			if e.Status != Dropped && !e.Outcome.holds(&a.Attempt) {
+				p.attempts = append(p.attempts, a)
 			}
 			return false
 		}); err != nil {

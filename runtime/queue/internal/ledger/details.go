@@ -13,6 +13,7 @@ import (
 // they are replaced and never changed.
 type Details struct {
 	Schedule        protocol.Schedule
+	Type            string
 	Submitter       string
 	CancelRequested bool
 }
@@ -39,7 +40,7 @@ func (d *Details) Settled(status Status) *Details {
 	if d == nil {
 		return nil
 	}
-	rest := Details{Schedule: protocol.Schedule{Key: d.Schedule.Key, Priority: d.Schedule.Priority}}
+	rest := Details{Schedule: protocol.Schedule{Key: d.Schedule.Key, Priority: d.Schedule.Priority}, Type: d.Type}
 	if status == Cancelled {
 		rest.Submitter = d.Submitter
 	}
@@ -95,22 +96,23 @@ func clamp(t time.Time) time.Time {
 	return normalizeTime(t)
 }
 
-// submitters shares one Details among the jobs without options of each submitter.
-type submitters map[string]*Details
+// sharedDetails has one Details for all jobs without options that have the same type and submitter.
+type sharedDetails map[[2]string]*Details
 
-const maxSharedSubmitters = 256
+const maxSharedDetails = 256
 
-func (s submitters) details(name string) *Details {
-	if name == "" {
+func (s sharedDetails) of(jobType, submitter string) *Details {
+	if jobType == "" && submitter == "" {
 		return nil
 	}
-	d := s[name]
+	key := [...]string{jobType, submitter}
+	d := s[key]
 	if d == nil {
-		if len(s) >= maxSharedSubmitters {
+		if len(s) >= maxSharedDetails {
 			clear(s)
 		}
-		d = &Details{Submitter: name}
-		s[name] = d
+		d = &Details{Type: jobType, Submitter: submitter}
+		s[key] = d
 	}
 	return d
 }

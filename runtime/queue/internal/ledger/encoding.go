@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/codec"
@@ -20,10 +21,12 @@ const (
 	flagNotBefore = 1 << 3
 	flagExpires   = 1 << 4
 	flagPlace     = 1 << 5
+	flagReserved  = 1 << 6 // for the name of a unique job
+	flagType      = 1 << 7
 )
 
-// AppendDetails appends the key, the submitter, the flags, and the times and the place that are set, or
-// nothing for nil. The key is first so that a database can match it as a prefix.
+// AppendDetails appends the key, the submitter, the flags, and the times, the place and the type that are
+// set, or nothing for nil. The key is first so that a database can match it as a prefix.
 func AppendDetails(b []byte, d *Details) []byte {
 	if d == nil {
 		return b
@@ -46,6 +49,10 @@ func AppendDetails(b []byte, d *Details) []byte {
 		b[flags] |= flagPlace
 		b = binary.AppendUvarint(b, uint64(place))
 	}
+	if d.Type != "" {
+		b[flags] |= flagType
+		b = codec.AppendText(b, d.Type)
+	}
 	return b
 }
 
@@ -67,22 +74,60 @@ func DecodeDetails(b []byte) (*Details, error) {
 		if flags&flagPlace != 0 {
 			d.Schedule.Place = int64(r.Count())
 		}
-		r.Failed = r.Failed || flags >= flagPlace<<1 || d.Schedule.Priority > protocol.PriorityLow
+		if flags&flagType != 0 {
+			d.Type = r.Text()
+		}
+		r.Failed = r.Failed || flags&flagReserved != 0 || d.Schedule.Priority > protocol.PriorityLow
 		return NewDetails(d)
 	})
 }
 
+// partsFollow is added to the number of an attempt that has a log or an input. No number is that high.
+const partsFollow = 1 << 31
+
 // AppendAttempt appends one attempt. Attempts in a row are a history.
-func AppendAttempt(b []byte, a queue.Attempt) []byte {
-	b = codec.AppendTime(binary.AppendUvarint(b, uint64(a.Number)), a.StartedAt)
+func AppendAttempt(b []byte, a *queue.Attempt) []byte {
+	number, hasParts := uint64(a.Number), a.Log.Exists() || a.Input.Exists()
+	if hasParts {
+		number |= partsFollow
+	}
+	b = codec.AppendTime(binary.AppendUvarint(b, number), a.StartedAt)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(a.Duration)), uint64(a.Outcome))
-	return appendOutput(codec.AppendText(codec.AppendText(b, a.Worker), a.Reason), a.Output)
+	b = appendOutput(codec.AppendText(codec.AppendText(b, a.Worker), a.Reason), a.Output)
+	if hasParts {
+		b = appendPart(appendPart(b, a.Log), a.Input)
+	}
+	return b
+}
+
+func (r *reader) attempt() queue.Attempt {
+	number := r.Count()
+	a := queue.Attempt{
+		Number: number &^ partsFollow, StartedAt: r.Time(), Duration: time.Duration(r.Count()), Outcome: protocol.Outcome(r.Count()),
+		Worker: r.Text(), Reason: r.Text(), Output: r.output(),
+	}
+	if number&partsFollow != 0 {
+		a.Log, a.Input = r.part(), r.part()
+		return a
+	}
+	answer, parts := history.Split(history.Output(a.Output))
+	a.Output, a.Parts = protocol.Output(answer), parts
+	return a
+}
+
+func appendPart(b []byte, p history.Part) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.Size)), uint64(p.Loss))
+	return append(binary.AppendUvarint(b, uint64(len(p.Data))), p.Data...)
+}
+
+func (r *reader) part() history.Part {
+	return history.Part{Size: int64(r.Count()), Loss: history.Loss(r.Count()), Data: copyBytes(r.Bytes(r.Count()))}
 }
 
 // AppendHistory appends each attempt.
 func AppendHistory(b []byte, history []queue.Attempt) []byte {
-	for _, a := range history {
-		b = AppendAttempt(b, a)
+	for i := range history {
+		b = AppendAttempt(b, &history[i])
 	}
 	return b
 }
@@ -91,10 +136,7 @@ func AppendHistory(b []byte, history []queue.Attempt) []byte {
 func DecodeHistory(b []byte) ([]queue.Attempt, error) {
 	return decode("history", b, func(r *reader) (history []queue.Attempt) {
 		for len(r.Rest) > 0 && len(history) < queue.MaxHistory {
-			history = append(history, queue.Attempt{
-				Number: r.Count(), StartedAt: r.Time(), Duration: time.Duration(r.Count()), Outcome: protocol.Outcome(r.Count()),
-				Worker: r.Text(), Reason: r.Text(), Output: r.output(),
-			})
+			history = append(history, r.attempt())
 		}
 		return history
 	})
@@ -102,16 +144,77 @@ func DecodeHistory(b []byte) ([]queue.Attempt, error) {
 
 // AppendResult appends all of a result. Its body comes last.
 func AppendResult(b []byte, r *queue.StoredResult) []byte {
-	b = codec.AppendTime(appendRef(b, r.JobRef), r.StoredAt)
-	return appendOutput(codec.AppendText(codec.AppendText(b, r.Submitter), string(r.Omitted)), r.Output)
+	return appendResultFields(appendRef(b, r.JobRef), r)
+}
+
+func appendResultFields(b []byte, r *queue.StoredResult) []byte {
+	b = codec.AppendText(codec.AppendTime(b, r.StoredAt), r.Submitter)
+	return appendOutput(codec.AppendText(b, string(r.Omitted)), r.Output)
+}
+
+func (r *reader) resultFields(result *queue.StoredResult) {
+	result.StoredAt, result.Submitter = r.Time(), r.Text()
+	result.Omitted, result.Output = queue.Omission(r.Text()), r.output()
 }
 
 // DecodeResult is the inverse of AppendResult.
 func DecodeResult(b []byte) (queue.StoredResult, error) {
 	return decode("result", b, func(r *reader) (result queue.StoredResult) {
-		result.JobRef, result.StoredAt, result.Submitter = r.ref(), r.Time(), r.Text()
-		result.Omitted, result.Output = queue.Omission(r.Text()), r.output()
+		result.JobRef = r.ref()
+		r.resultFields(&result)
 		return result
+	})
+}
+
+// The flags of an Outcome.
+const (
+	flagInHistory = 1 << iota
+	flagResult
+	flagForgotten
+	allOutcomeFlags = 1<<iota - 1
+)
+
+// AppendOutcome appends the flags, the last attempt and any result, or nothing for nil. It leaves out
+// a body that has a number.
+func AppendOutcome(b []byte, o *Outcome) []byte {
+	if o == nil {
+		return b
+	}
+	flags := len(b)
+	b = AppendAttempt(append(b, 0), &o.Last)
+	if o.InHistory {
+		b[flags] |= flagInHistory
+	}
+	if o.Forgotten {
+		b[flags] |= flagForgotten
+	}
+	if !o.HasResult() {
+		return b
+	}
+	b[flags] |= flagResult
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(o.BodyBytes)), uint64(o.BodyNumber))
+	result := o.Result
+	if o.BodyNumber != 0 {
+		result.Body = nil
+	}
+	return appendResultFields(b, &result)
+}
+
+// DecodeOutcome is the inverse of AppendOutcome.
+func DecodeOutcome(b []byte) (*Outcome, error) {
+	if len(b) == 0 {
+		return nil, nil
+	}
+	return decode("outcome", b, func(r *reader) *Outcome {
+		flags := r.Byte()
+		o := &Outcome{Last: r.attempt(), InHistory: flags&flagInHistory != 0, Forgotten: flags&flagForgotten != 0}
+		if flags&flagResult != 0 {
+			o.BodyBytes, o.BodyNumber = r.Count(), int64(r.Count())
+			r.resultFields(&o.Result)
+			r.Failed = r.Failed || !o.HasResult()
+		}
+		r.Failed = r.Failed || flags > allOutcomeFlags
+		return o
 	})
 }
 
@@ -119,15 +222,24 @@ func DecodeResult(b []byte) (queue.StoredResult, error) {
 func AppendCallback(b []byte, c *queue.Callback) []byte {
 	b = codec.AppendTime(appendRef(binary.AppendUvarint(b, uint64(c.Number)), c.JobRef), c.At)
 	b = binary.AppendUvarint(codec.AppendText(b, c.Status), uint64(c.Attempts))
-	return codec.AppendText(codec.AppendText(b, c.Reason), c.Key)
+	b = codec.AppendText(codec.AppendText(b, c.Reason), c.Key)
+	if c.Type != "" {
+		b = codec.AppendText(b, c.Type)
+	}
+	return b
 }
 
 // DecodeCallback is the inverse of AppendCallback.
 func DecodeCallback(b []byte) (queue.Callback, error) {
 	return decode("callback", b, func(r *reader) queue.Callback {
-		return queue.Callback{
+		c := queue.Callback{
 			Number: int64(r.Count()), JobRef: r.ref(), At: r.Time(), Status: r.Text(), Attempts: r.Count(), Reason: r.Text(), Key: r.Text(),
 		}
+		if len(r.Rest) > 0 {
+			c.Type = r.Text()
+			r.Failed = r.Failed || c.Type == ""
+		}
+		return c
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -33,12 +34,28 @@ var encodings = map[string]interface {
 	checkInput(t *testing.T, input []byte)
 }{
 	"details": encoding[*Details]{
-		&Details{protocol.Schedule{NotBefore: moment, Expires: moment.Add(1), Priority: protocol.PriorityLow, Key: "k"}, "ann", true},
+		&Details{protocol.Schedule{NotBefore: moment, Expires: moment.Add(1), Priority: protocol.PriorityLow, Key: "k"}, "", "ann", true},
 		"016b03616e6e1e17979cfe362a000517979cfe362a0006", AppendDetails, DecodeDetails,
 	},
 	"history": encoding[[]queue.Attempt]{
 		[]queue.Attempt{{Number: 3, StartedAt: moment, Duration: 129, Worker: "w", Outcome: protocol.Nacked, Reason: "r", Output: output}, {}},
 		"0317979cfe362a00058101020177017203612f62c801027879" + "00800000000000000000000000000000", AppendHistory, DecodeHistory,
+	},
+	"details with a type": encoding[*Details]{&Details{Type: "t"}, "0000800174", AppendDetails, DecodeDetails},
+	"history with a log": encoding[[]queue.Attempt]{
+		[]queue.Attempt{{Number: 3, Log: history.Part{Data: []byte("l"), Size: 9}, Input: history.Part{Size: 5, Loss: history.TooLarge}}},
+		"8380808008800000000000000000000000000000" + "0900016c050200", AppendHistory, DecodeHistory,
+	},
+	"outcome": encoding[*Outcome]{
+		&Outcome{
+			Last: queue.Attempt{Number: 1, StartedAt: moment, Worker: "w"}, InHistory: true, Forgotten: true,
+			Result: queue.StoredResult{Output: output, Omitted: "o", Submitter: "ann", StoredAt: moment}, BodyBytes: 2,
+		},
+		"07" + "0117979cfe362a00050000017700000000" + "0200" + "17979cfe362a000503616e6e016f03612f62c801027879", AppendOutcome, DecodeOutcome,
+	},
+	"callback with a type": encoding[queue.Callback]{
+		queue.Callback{Number: 7, JobRef: job, Type: "t", At: moment}, "07026964ac0217979cfe362a0005000000000174",
+		func(b []byte, c queue.Callback) []byte { return AppendCallback(b, &c) }, DecodeCallback,
 	},
 	"result": encoding[queue.StoredResult]{
 		queue.StoredResult{JobRef: job, Output: output, Omitted: "o", Submitter: "ann", StoredAt: moment},

@@ -64,13 +64,21 @@ type Entry struct {
 	Since time.Time
 	// Details is nil if the job has none.
 	Details *Details
+	// Outcome is nil unless the job is settled, and kept more than its id.
+	Outcome *Outcome
 }
 
 // Settled reports whether the job has a final status, and so is a tombstone without payload.
 func (e Entry) Settled() bool { return e.Status >= Confirmed }
 
 // Aging tells whether the deduplication window of the entry runs, so that Compact will remove it one day.
-func (e Entry) Aging() bool { return e.Settled() && e.Accepted }
+func (e Entry) Aging() bool { return e.Settled() && e.Accepted && !e.keptForResult() }
+
+// Forgotten reports whether the entry's id counts as new.
+func (e *Entry) Forgotten() bool { return e.Outcome != nil && e.Outcome.Forgotten }
+
+// keptForResult is false for a forgotten entry whose result was not imported. That one ages.
+func (e *Entry) keptForResult() bool { return e.Forgotten() && e.Outcome.HasResult() }
 
 // Expired tells whether an aging entry has outlived the deduplication window.
 func (e Entry) Expired(now time.Time, window time.Duration) bool {
@@ -81,7 +89,7 @@ func (e Entry) Expired(now time.Time, window time.Duration) bool {
 func (e Entry) Row() queue.Row {
 	d := e.Details.Value()
 	return queue.Row{
-		JobRef: e.JobRef, PayloadBytes: e.PayloadBytes, Accepted: e.Accepted,
+		JobRef: e.JobRef, Type: d.Type, PayloadBytes: e.PayloadBytes, Accepted: e.Accepted,
 		Attempts: e.Attempts, Uncounted: e.Uncounted, StoredAt: e.StoredAt,
 		Schedule: d.Schedule, CancelRequested: d.CancelRequested,
 	}
@@ -89,7 +97,10 @@ func (e Entry) Row() queue.Row {
 
 // Info is the entry as a queue.FeatureQueue reports it.
 func (e Entry) Info() queue.JobInfo {
-	return queue.JobInfo{Row: e.Row(), Digest: e.Digest, Status: e.Status.String(), Reason: e.Reason, Since: e.Since}
+	return queue.JobInfo{
+		Row: e.Row(), Digest: e.Digest, Status: e.Status.String(), Reason: e.Reason, Since: e.Since,
+		Completion: e.Outcome.completion(), Forgotten: e.Forgotten(),
+	}
 }
 
 // Matches reports whether the entry has the status and the key that a scan asks for.

@@ -15,9 +15,7 @@ import (
 // earlier. The order is by start and number, so a repeat adds nothing even if it is too old to be
 // found.
 func MergeHistory(earlier []queue.Attempt, a queue.Attempt) []queue.Attempt {
-	at, found := slices.BinarySearchFunc(earlier, a, func(a, b queue.Attempt) int {
-		return cmp.Or(a.StartedAt.Compare(b.StartedAt), cmp.Compare(a.Number, b.Number))
-	})
+	at, found := slices.BinarySearchFunc(earlier, a, compareAttempts)
 	if found {
 		return earlier
 	}
@@ -25,17 +23,29 @@ func MergeHistory(earlier []queue.Attempt, a queue.Attempt) []queue.Attempt {
 	return merged[max(0, len(merged)-queue.MaxHistory):]
 }
 
+func compareAttempts(a, b queue.Attempt) int {
+	return cmp.Or(a.StartedAt.Compare(b.StartedAt), cmp.Compare(a.Number, b.Number))
+}
+
 // cutAttempt returns a copy of an attempt that is within all limits. History is for people, so it
 // never fails a batch.
 func cutAttempt(a queue.Attempt) queue.Attempt {
 	a.Number, a.StartedAt, a.Duration = min(max(a.Number, 0), math.MaxInt32), clamp(a.StartedAt), max(a.Duration, 0)
 	a.Worker, a.Reason, a.Outcome = cut(a.Worker, protocol.MaxIDBytes), CutText(a.Reason), max(a.Outcome, 0)
-	limit := protocol.MaxFailureOutputBytes
-	if history.Output(a.Output).Packed() {
-		limit += history.MaxLogBytes + history.MaxInputBytes
-	}
-	a.Output = copyOutput(a.Output, limit)
+	a.Output = copyOutput(a.Output, protocol.MaxFailureOutputBytes)
+	a.Log, a.Input = copyPart(a.Log, history.MaxLogBytes), copyPart(a.Input, history.MaxInputBytes)
 	return a
+}
+
+func copyPart(p history.Part, limit int) history.Part {
+	size := max(p.Size, int64(len(p.Data)))
+	switch {
+	case !p.Exists():
+		return history.Part{}
+	case len(p.Data) > limit:
+		return history.Part{Size: size, Loss: history.CutByQueue}
+	}
+	return history.Part{Data: copyBytes(p.Data), Size: size, Loss: max(p.Loss, 0)}
 }
 
 func copyOutput(o protocol.Output, limit int) protocol.Output {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/workpulling/workpulling/runtime/internal/summaries"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -17,25 +16,6 @@ func CheckMetadata(changes []queue.Metadata) error {
 		}
 	}
 	return nil
-}
-
-// Summaries returns the metadata for the jobs that the changes settle or replace. commit may be nil.
-func Summaries(commit *summaries.Commit, changes ...Change) (metadata []queue.Metadata) {
-	if commit == nil {
-		return nil
-	}
-	for i := range changes {
-		c := &changes[i]
-		if c.Before.Settled() {
-			continue
-		}
-		if c.Forgets() {
-			metadata = commit.Append(metadata, c.Before.Row())
-		} else if c.After.Settled() {
-			metadata = commit.Append(metadata, c.After.Row())
-		}
-	}
-	return metadata
 }
 
 // ImportMetadata is ImportBatches for the metadata. It is called after that and before ImportOutcomes.

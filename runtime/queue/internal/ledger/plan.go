@@ -35,6 +35,8 @@ type Change struct {
 	// Job is the index in Batch.Stores of a new entry's bytes, and -1 for an old entry. The bytes are to be written only if After
 	// is not settled.
 	Job int
+
+	erases bool
 }
 
 // New tells whether the entry did not exist before.
@@ -51,6 +53,26 @@ func (c *Change) Growth() (stored, dead int64) {
 	return is(&c.After, Stored) - is(&c.Before, Stored), is(&c.After, DeadLettered) - is(&c.Before, DeadLettered)
 }
 
+// ResultGrowth is by how much the change raises the totals of the results.
+func (c *Change) ResultGrowth() (results, bytes int64) {
+	if c.Before.Outcome == c.After.Outcome {
+		return 0, 0
+	}
+	before, after := c.Before.ResultInfo().Bytes, c.After.ResultInfo().Bytes
+	return min(after, 1) - min(before, 1), after - before
+}
+
+// Forgets reports whether the change removes its entry, with the job's bytes, history and result. A later
+// change of the same plan may store the id again.
+func (c *Change) Forgets() bool { return c.After.StoreSeq == 0 }
+
+// EndsHistory reports whether the job's history goes although its entry stays.
+func (c *Change) EndsHistory() bool {
+	dropped := c.After.Status == Dropped && !c.Before.Settled()
+	expired := c.After.Forgotten() && !c.Before.Forgotten() && !c.New()
+	return dropped || expired || c.erases
+}
+
 // Plan is the effect of a valid batch: one Change per entry, in the order of first access.
 type Plan struct {
 	Changes []Change
@@ -65,8 +87,6 @@ type Plan struct {
 	History []queue.JobAttempt
 	// Checkpoints has at most one for each job. A checkpoint goes with its job's bytes.
 	Checkpoints []queue.Checkpoint
-	// Results replace those of the same ids, and become the newest.
-	Results []queue.StoredResult
 
 	planner *planner
 }
@@ -76,13 +96,14 @@ func (p Plan) Release() {
 	if p.planner != nil && cap(p.planner.touched) <= maxPooledChanges {
 		clear(p.planner.touched)
 		clear(p.planner.slots)
+		clear(p.planner.attempts)
 		p.planner.view = nil // the pool keeps no store alive
 		planners.Put(p.planner)
 	}
 }
 
 // planners pools the planners of released plans, up to a capacity of maxPooledChanges each.
-var planners = sync.Pool{New: func() any { return &planner{submitters: submitters{}} }}
+var planners = sync.Pool{New: func() any { return &planner{details: sharedDetails{}} }}
 
 const maxPooledChanges = 4096
 
@@ -113,7 +134,7 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 			return Plan{}, err
 		}
 	}
-	if err := cmp.Or(p.history(batch, &plan), p.reschedules(batch, &plan), p.checkpoints(batch, &plan)); err != nil {
+	if err := cmp.Or(p.history(batch), p.reschedules(batch, &plan), p.checkpoints(batch, &plan)); err != nil {
 		return Plan{}, err
 	}
 	for _, r := range batch.deadLetters {
@@ -155,22 +176,6 @@ func Drop(view View, ref queue.JobRef, now time.Time) (Change, error) {
 	})
 }
 
-// Erase returns the audit line of erasing a job, or queue.ErrNotFound if ref may not be erased. resultOf is
-// the job whose result is stored under the id, if any. The store then removes that result and the history
-// of ref. No entry changes, because a tombstone has no payload, checkpoint or reason.
-func Erase(view View, ref, resultOf queue.JobRef, audit string, now time.Time) (queue.AuditLine, error) {
-	e, known, err := view.ByID(ref.MessageID)
-	if err != nil {
-		return queue.AuditLine{}, err
-	}
-	settled := known && e.JobRef == ref && e.Settled()
-	onlyResultLeft := !known && resultOf == ref && ref.StoreSeq > 0
-	if !settled && !onlyResultLeft {
-		return queue.AuditLine{}, errNotFound(ref)
-	}
-	return queue.AuditLine{At: normalizeTime(now), Action: queue.AuditErase, JobRef: ref, Text: CutText(audit)}, nil
-}
-
 // AcceptOrphan plans a person's accept of a job. queue.ErrNotFound if ref is no orphan.
 func AcceptOrphan(view View, ref queue.JobRef, now time.Time) (Change, error) {
 	return alter(view, ref, func(e *Entry) bool { return e.accept(normalizeTime(now)) })
@@ -206,8 +211,9 @@ type planner struct {
 	altered []bool  // parallel to touched
 	slots   []int32 // open-addressed hash table by id: the index in touched plus one, or 0 if free
 
-	submitters submitters
-	forgotten  []int64 // sequences of the replaced jobs
+	details   sharedDetails
+	attempts  []*queue.JobAttempt // those of the batch that are to be kept
+	forgotten []int64             // sequences of the replaced jobs
 }
 
 // seed prevents submitters from choosing ids that collide. No plan depends on it.
@@ -216,7 +222,7 @@ var seed = maphash.MakeSeed()
 func newPlanner(view View, cursor int64, batch *Batch, now time.Time) *planner {
 	p, size := planners.Get().(*planner), batch.size()
 	p.view, p.now, p.start, p.cursor = view, normalizeTime(now), cursor, cursor
-	p.forgotten = p.forgotten[:0]
+	p.forgotten, p.attempts = p.forgotten[:0], p.attempts[:0]
 	p.touched, p.altered = slices.Grow(p.touched[:0], size), slices.Grow(p.altered[:0], size)
 	if slots := 2 << bits.Len(uint(size)); slots <= cap(p.slots) {
 		p.slots = p.slots[:slots]
@@ -264,15 +270,15 @@ func (p *planner) append(job int, s submission) int64 {
 		Digest: s.digest, Status: Stored, PayloadBytes: s.payloadBytes, StoredAt: p.now,
 	}
 	if s.scheduled() {
-		c.After.Details = &Details{Schedule: scheduleOf(*s.schedule), Submitter: s.submitter}
+		c.After.Details = &Details{Schedule: scheduleOf(*s.schedule), Type: s.jobType, Submitter: s.submitter}
 	} else {
-		c.After.Details = p.submitters.details(s.submitter)
+		c.After.Details = p.details.of(s.jobType, s.submitter)
 	}
 	p.altered[len(p.altered)-1] = true
 	return p.cursor
 }
 
-// update applies an operation to the entry that ref names. It is a no-op for a compacted job, even
+// update applies an operation to the entry that ref names. It is a no-op for a compacted or forgotten job, even
 // if the id was stored again. A ref that was provably never issued is a conflict (G-128, G-129,
 // G-X07).
 func (p *planner) update(what string, ref queue.JobRef, operation func(*Entry) bool) error {
@@ -280,7 +286,7 @@ func (p *planner) update(what string, ref queue.JobRef, operation func(*Entry) b
 	if err != nil {
 		return err
 	}
-	if n != notFound {
+	if n != notFound && !p.touched[n].After.Forgotten() {
 		entry := &p.touched[n].After
 		if entry.StoreSeq == ref.StoreSeq {
 			p.altered[n] = operation(entry) || p.altered[n]
@@ -343,7 +349,7 @@ func (p *planner) touch(slot *int32) *Change {
 	return &p.touched[len(p.touched)-1]
 }
 
-// sequenceExists reports whether any entry has the sequence. Only repeated operations need it.
+// sequenceExists reports whether an entry that is not forgotten has the sequence. Only repeated operations need it.
 func (p *planner) sequenceExists(seq int64) (bool, error) {
 	if seq > p.start && seq <= p.cursor { // issued by this batch
 		return true, nil
@@ -351,8 +357,8 @@ func (p *planner) sequenceExists(seq int64) (bool, error) {
 	if slices.Contains(p.forgotten, seq) {
 		return false, nil
 	}
-	_, ok, err := p.view.BySequence(seq)
-	return ok, err
+	e, ok, err := p.view.BySequence(seq)
+	return ok && !e.Forgotten(), err
 }
 
 // changes compacts touched to the altered entries and returns them.

@@ -18,11 +18,18 @@ func (e Entry) Record(job protocol.Job) queue.Record {
 		e.Status, e.Since, d.CancelRequested = DeadLettered, e.StoredAt, false
 		e.Reason = "the stored job is damaged; drop it and submit it again under a new id"
 	}
+	if e.keptForResult() {
+		e.Since = e.Outcome.Result.StoredAt
+	}
+	if !e.Settled() {
+		d.Type = ""
+	}
 	return queue.Record{
 		JobRef: e.JobRef, Status: e.Status.String(), Digest: e.Digest, Accepted: e.Accepted,
 		Attempts: e.Attempts, Uncounted: e.Uncounted, Reason: e.Reason, StoredAt: e.StoredAt, Since: e.Since,
 		Headers: job.Headers, Payload: job.Payload, Checkpoint: job.Checkpoint,
 		Schedule: d.Schedule, Submitter: d.Submitter, CancelRequested: d.CancelRequested,
+		Type: d.Type, Completion: e.Outcome.completion(), Forgotten: e.Forgotten(),
 	}
 }
 
@@ -74,7 +81,7 @@ func ImportBatches(ctx context.Context, s queue.Snapshot, write func([]Imported)
 		bytes += importEntryBytes + len(r.MessageID) + len(r.Reason) + len(r.Payload) + len(r.Checkpoint) + len(r.Submitter) +
 			len(r.History)*importAttemptBytes
 		for i := range r.History {
-			bytes += len(r.History[i].Output.Body)
+			bytes += len(r.History[i].Output.Body) + r.History[i].Bytes()
 		}
 		for key, value := range r.Headers {
 			bytes += len(key) + len(value)
@@ -94,7 +101,13 @@ func entryOf(r *queue.Record) Entry {
 	e := Entry{
 		JobRef: r.JobRef, Digest: r.Digest, Accepted: r.Accepted, Attempts: r.Attempts, Uncounted: r.Uncounted,
 		PayloadBytes: len(r.Payload), Reason: r.Reason, StoredAt: r.StoredAt, Since: r.Since, Status: StatusOf(r.Status),
-		Details: NewDetails(Details{Schedule: scheduleOf(r.Schedule), Submitter: r.Submitter, CancelRequested: r.CancelRequested}),
+		Details: NewDetails(Details{
+			Schedule: scheduleOf(r.Schedule), Type: cmp.Or(r.Type, typeOf(r.Headers)), Submitter: r.Submitter, CancelRequested: r.CancelRequested,
+		}),
+	}
+	if r.Forgotten || !r.EndedAt.IsZero() {
+		e.Outcome = &Outcome{Forgotten: r.Forgotten}
+		e.Outcome.setCompletion(r.Completion)
 	}
 	if e.Settled() {
 		e.Details = e.Details.Settled(e.Status)
@@ -113,7 +126,7 @@ func historyOf(r *queue.Record) (history []queue.Attempt) {
 }
 
 // ImportOutcomes is ImportBatches for the results and callbacks, and is called after it. The store
-// refuses two results of one id.
+// refuses two results of one id. It keeps the results as format 5 did, and its next load migrates them.
 func ImportOutcomes(
 	ctx context.Context, s queue.Snapshot, writeResults func([]queue.StoredResult) error, writeCallbacks func([]queue.Callback) error,
 ) error {
