@@ -36,7 +36,7 @@ var rivals = []struct{ ours, peer string }{
 	{"sidecars-https-local", "rabbitmq-quorum-single"},
 }
 
-// oldQueue is the row of a flow that has a day of ids, results and logs.
+// oldQueue is the row of a flow whose room for ids, results and logs is full.
 var oldQueue = report.Row{System: "sidecars-history-local", Mode: trial.Flood, PayloadBytes: smallJob, Workers: workers, Finished: dayOfJobs}
 
 // breadth are the systems that are also measured with other sizes and numbers of workers.

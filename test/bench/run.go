@@ -159,12 +159,18 @@ func systemOf(row report.Row) trial.System {
 	return all[slices.IndexFunc(all, func(s trial.System) bool { return s.Name() == row.System })]
 }
 
+// expiryRounds is two rounds of a producer's expiry, so that each run pays for its share.
+const expiryRounds = 10 * time.Second
+
 func trialOf(o options, row report.Row) trial.Trial {
+	measure := time.Duration(o.seconds * float64(time.Second))
+	if row.Finished > 0 {
+		measure = max(measure, expiryRounds)
+	}
 	return trial.Trial{
-		System: systemOf(row), Dir: o.dir, WarmJobs: row.Finished,
-		Warm: time.Duration(o.warm * float64(time.Second)), Measure: time.Duration(o.seconds * float64(time.Second)),
+		System: systemOf(row), Dir: o.dir, Warm: time.Duration(o.warm * float64(time.Second)), Measure: measure,
 		Stage: trial.Stage{
-			Mode: row.Mode, PayloadBytes: row.PayloadBytes, Workers: row.Workers, Window: cmp.Or(row.Prefetch, window),
+			Mode: row.Mode, Finished: row.Finished, PayloadBytes: row.PayloadBytes, Workers: row.Workers, Window: cmp.Or(row.Prefetch, window),
 			WorkerProcesses: max(o.workerProcesses, row.Workers/crowdProcess), Rate: row.Rate, Profiles: o.profiles,
 		},
 	}

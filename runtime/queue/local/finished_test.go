@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
@@ -52,6 +53,20 @@ func BenchmarkFinishedTasks(b *testing.B) {
 			f.must(syscall.Stat(filepath.Join(f.dir, local.FileName), &file))
 			b.ReportMetric(float64(file.Blocks*512)/float64(min(f.cursor, tasksPerDay)), "disk-B/job")
 		})
+	}
+}
+
+// A count holds on a busy machine, unlike a time.
+func TestATaskTakesFewAllocationsFromItsStoreToItsExpiry(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
+	const tasksPerDay, measured = 100_000, 100_000
+	f := newTaskLife(t, tasksPerDay, day)
+	f.play(tasksPerDay)
+	before := usedSoFar(t)
+	f.play(measured)
+	if perJob := (usedSoFar(t).allocations - before.allocations) / measured; perJob > 55 {
+		t.Errorf("%d allocations for each job, want at most 55", perJob)
 	}
 }
 

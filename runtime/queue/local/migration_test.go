@@ -6,14 +6,15 @@ import (
 	"errors"
 	"math"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/migrationtest"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/queue/internal/migrationtest"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
 	progress "github.com/workpulling/workpulling/runtime/store"
@@ -159,4 +160,21 @@ func TestAFullVolumeIsMigratedAndWorkedOff(t *testing.T) {
 	release := queuetest.Fill(t, volume)
 	defer release()
 	worksOff(t, q, dir, after)
+}
+
+// BenchmarkMigration reports how long a million finished tasks keep a flow from loading. Run it with -benchtime 1x.
+func BenchmarkMigration(b *testing.B) {
+	dir := b.TempDir()
+	q := open(b, dir)
+	load(b, q)
+	before, _ := migrationtest.FinishedTasks(1_000_000)
+	must(b, q.Import(b.Context(), before.Snapshot(), nil))
+	must(b, q.Close())
+	edit(b, dir, local.MakeFormat5)
+	runtime.GC()
+	used := usedSoFar(b)
+	for b.Loop() {
+		load(b, open(b, dir))
+	}
+	b.ReportMetric(float64(usedSoFar(b).writtenBytes-used.writtenBytes)/1e6, "written-MB")
 }

@@ -63,7 +63,7 @@ func (v *view) BySequence(seq int64) (ledger.Entry, bool, error) {
 	if err != nil {
 		return ledger.Entry{}, false, err
 	}
-	return t.entry(seqKey(seq))
+	return t.entry(t.seqKey(seq))
 }
 
 // jobs returns the jobs of the sequences. A settled or unknown sequence yields an empty job.

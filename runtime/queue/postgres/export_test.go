@@ -186,3 +186,9 @@ func MakeFormat5(ctx context.Context, q *Queue) error {
 	b.Queue(q.sql.raiseFormat, q.flow, []byte{5})
 	return q.pool.SendBatch(ctx, b).Close()
 }
+
+// LoggedBytes is the size of all that the server has written to its log.
+func LoggedBytes(ctx context.Context, q *Queue) (bytes int64) {
+	_ = q.pool.QueryRow(ctx, `SELECT (pg_current_wal_lsn() - '0/0')::bigint`).Scan(&bytes)
+	return bytes
+}

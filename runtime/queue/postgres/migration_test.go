@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit/migrationtest"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/queue/internal/migrationtest"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	progress "github.com/workpulling/workpulling/runtime/store"
 )
@@ -68,4 +68,18 @@ func TestAFlowMigratesAloneAndAnyProducerContinues(t *testing.T) {
 	if rows[0].Type != migrationtest.Type || job.Type != migrationtest.Type || err != nil {
 		t.Errorf("a waiting job has the type %q, and %q once it is confirmed; error %v", rows[0].Type, job.Type, err)
 	}
+}
+
+// BenchmarkMigration reports how long a million finished tasks keep a flow from loading. Run it with -benchtime 1x.
+func BenchmarkMigration(b *testing.B) {
+	server := ownServer(b)
+	q := opened(b, optionsAt(server.Address(), server.Database(b)))
+	before, _ := migrationtest.FinishedTasks(1_000_000)
+	must(b, q.Import(b.Context(), before.Snapshot(), nil))
+	must(b, postgres.MakeFormat5(b.Context(), q))
+	logged := postgres.LoggedBytes(b.Context(), q)
+	for b.Loop() {
+		load(b, q)
+	}
+	b.ReportMetric(float64(postgres.LoggedBytes(b.Context(), q)-logged)/1e6, "WAL-MB")
 }

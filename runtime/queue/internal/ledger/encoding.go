@@ -61,25 +61,24 @@ func DecodeDetails(b []byte) (*Details, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	return decode("details", b, func(r *reader) *Details {
-		d := Details{Schedule: protocol.Schedule{Key: r.Text()}, Submitter: r.Text()}
-		flags := r.Byte()
-		d.Schedule.Priority, d.CancelRequested = protocol.Priority(flags&priorityBits), flags&flagCancel != 0
-		if flags&flagNotBefore != 0 {
-			d.Schedule.NotBefore = r.Time()
-		}
-		if flags&flagExpires != 0 {
-			d.Schedule.Expires = r.Time()
-		}
-		if flags&flagPlace != 0 {
-			d.Schedule.Place = int64(r.Count())
-		}
-		if flags&flagType != 0 {
-			d.Type = r.Text()
-		}
-		r.Failed = r.Failed || flags&flagReserved != 0 || d.Schedule.Priority > protocol.PriorityLow
-		return NewDetails(d)
-	})
+	r := newReader(b)
+	d := Details{Schedule: protocol.Schedule{Key: r.Text()}, Submitter: r.Text()}
+	flags := r.Byte()
+	d.Schedule.Priority, d.CancelRequested = protocol.Priority(flags&priorityBits), flags&flagCancel != 0
+	if flags&flagNotBefore != 0 {
+		d.Schedule.NotBefore = r.Time()
+	}
+	if flags&flagExpires != 0 {
+		d.Schedule.Expires = r.Time()
+	}
+	if flags&flagPlace != 0 {
+		d.Schedule.Place = int64(r.Count())
+	}
+	if flags&flagType != 0 {
+		d.Type = r.Text()
+	}
+	r.Failed = r.Failed || flags&flagReserved != 0 || d.Schedule.Priority > protocol.PriorityLow
+	return finish(&r, "details", NewDetails(d))
 }
 
 // partsFollow is added to the number of an attempt that has a log or an input. No number is that high.
@@ -133,13 +132,12 @@ func AppendHistory(b []byte, history []queue.Attempt) []byte {
 }
 
 // DecodeHistory is the inverse of AppendHistory and AppendAttempt.
-func DecodeHistory(b []byte) ([]queue.Attempt, error) {
-	return decode("history", b, func(r *reader) (history []queue.Attempt) {
-		for len(r.Rest) > 0 && len(history) < queue.MaxHistory {
-			history = append(history, r.attempt())
-		}
-		return history
-	})
+func DecodeHistory(b []byte) (attempts []queue.Attempt, _ error) {
+	r := newReader(b)
+	for len(r.Rest) > 0 && len(attempts) < queue.MaxHistory {
+		attempts = append(attempts, r.attempt())
+	}
+	return finish(&r, "history", attempts)
 }
 
 // AppendResult appends all of a result. Its body comes last.
@@ -159,11 +157,10 @@ func (r *reader) resultFields(result *queue.StoredResult) {
 
 // DecodeResult is the inverse of AppendResult.
 func DecodeResult(b []byte) (queue.StoredResult, error) {
-	return decode("result", b, func(r *reader) (result queue.StoredResult) {
-		result.JobRef = r.ref()
-		r.resultFields(&result)
-		return result
-	})
+	r := newReader(b)
+	result := queue.StoredResult{JobRef: r.ref()}
+	r.resultFields(&result)
+	return finish(&r, "result", result)
 }
 
 // The flags of an Outcome.
@@ -205,17 +202,16 @@ func DecodeOutcome(b []byte) (*Outcome, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	return decode("outcome", b, func(r *reader) *Outcome {
-		flags := r.Byte()
-		o := &Outcome{Last: r.attempt(), InHistory: flags&flagInHistory != 0, Forgotten: flags&flagForgotten != 0}
-		if flags&flagResult != 0 {
-			o.BodyBytes, o.BodyNumber = r.Count(), int64(r.Count())
-			r.resultFields(&o.Result)
-			r.Failed = r.Failed || !o.HasResult()
-		}
-		r.Failed = r.Failed || flags > allOutcomeFlags
-		return o
-	})
+	r := newReader(b)
+	flags := r.Byte()
+	o := &Outcome{Last: r.attempt(), InHistory: flags&flagInHistory != 0, Forgotten: flags&flagForgotten != 0}
+	if flags&flagResult != 0 {
+		o.BodyBytes, o.BodyNumber = r.Count(), int64(r.Count())
+		r.resultFields(&o.Result)
+		r.Failed = r.Failed || !o.HasResult()
+	}
+	r.Failed = r.Failed || flags > allOutcomeFlags
+	return finish(&r, "outcome", o)
 }
 
 // AppendCallback appends all of a callback.
@@ -231,26 +227,27 @@ func AppendCallback(b []byte, c *queue.Callback) []byte {
 
 // DecodeCallback is the inverse of AppendCallback.
 func DecodeCallback(b []byte) (queue.Callback, error) {
-	return decode("callback", b, func(r *reader) queue.Callback {
-		c := queue.Callback{
-			Number: int64(r.Count()), JobRef: r.ref(), At: r.Time(), Status: r.Text(), Attempts: r.Count(), Reason: r.Text(), Key: r.Text(),
-		}
-		if len(r.Rest) > 0 {
-			c.Type = r.Text()
-			r.Failed = r.Failed || c.Type == ""
-		}
-		return c
-	})
+	r := newReader(b)
+	c := queue.Callback{
+		Number: int64(r.Count()), JobRef: r.ref(), At: r.Time(), Status: r.Text(), Attempts: r.Count(), Reason: r.Text(), Key: r.Text(),
+	}
+	if len(r.Rest) > 0 {
+		c.Type = r.Text()
+		r.Failed = r.Failed || c.Type == ""
+	}
+	return finish(&r, "callback", c)
 }
 
 type reader struct{ codec.Reader }
 
-func decode[T any](what string, b []byte, read func(*reader) T) (none T, _ error) {
-	r := reader{codec.Reader{Rest: b}}
-	if value := read(&r); !r.Failed && len(r.Rest) == 0 {
-		return value, nil
+func newReader(b []byte) reader { return reader{codec.Reader{Rest: b}} }
+
+// finish returns a value that r has read, unless the input was malformed or has more.
+func finish[T any](r *reader, what string, value T) (none T, _ error) {
+	if r.Failed || len(r.Rest) > 0 {
+		return none, fmt.Errorf("%w: malformed %s", queue.ErrConflict, what)
 	}
-	return none, fmt.Errorf("%w: malformed %s", queue.ErrConflict, what)
+	return value, nil
 }
 
 func appendRef(b []byte, ref queue.JobRef) []byte {

@@ -208,7 +208,7 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 	if err != nil {
 		return nil, err
 	}
-	if err := configure(dir, s.flow()); err != nil {
+	if err := configure(dir, s.flow(stage)); err != nil {
 		return nil, err
 	}
 	stop := runUntilStopped(ctx, func(ctx context.Context) error {
@@ -231,11 +231,14 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 	if err != nil {
 		return nil, errors.Join(err, stop())
 	}
+	if stage.Finished > 0 {
+		stop = checkingExpiry(stop, at[1], stage.Finished)
+	}
 	return stop, errors.Join(stage.Tell(toldIntake, at[3]), stage.Tell(toldAddress, at[2]))
 }
 
 // flow is the document of a flow with all defaults, or with the settings of an app with tasks.
-func (s *Sidecars) flow() runtimeconfig.Producer {
+func (s *Sidecars) flow(stage *trial.Stage) runtimeconfig.Producer {
 	queueType := map[Backend]string{Memory: "Memory", Local: "Local", PostgreSQL: "PostgreSQL", Standby: "PostgreSQL"}[s.Backend]
 	flow := runtimeconfig.Producer{
 		Replicas: 1, QueueKey: toldDatabase, // what is told is a file in QueueDir
@@ -253,6 +256,10 @@ func (s *Sidecars) flow() runtimeconfig.Producer {
 		flow.MaxAttempts = 150
 		flow.BackoffMaxMS = 900_000
 		flow.KeyByType = true
+	}
+	if stage.Finished > 0 {
+		flow.DeduplicationSec = 1 // the ten minutes that an id stays at least would outlast the run
+		flow.ResultsMaxBytes = int64(stage.Finished) * finishedJobBytes
 	}
 	return flow
 }

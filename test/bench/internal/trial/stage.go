@@ -46,6 +46,8 @@ type Stage struct {
 	Mode   Mode
 	// PayloadBytes is the size of a job, MinPayload at least.
 	PayloadBytes int
+	// Finished is how many jobs are handled before the warm-up. The system should keep nearly that many, and expire one for each new one.
+	Finished uint64
 	// Workers is their number, Window the most unsettled jobs of each, WorkerProcesses in how many processes they run (1).
 	Workers, Window, WorkerProcesses int
 	// Rate is the jobs a second of Paced.

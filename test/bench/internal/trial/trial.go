@@ -20,8 +20,6 @@ type Trial struct {
 	Stage  Stage
 	// Warm is how long load runs before anything is measured, Measure how long it is measured.
 	Warm, Measure time.Duration
-	// WarmJobs is how many jobs are handled before Warm begins.
-	WarmJobs uint64
 	// Dir is where the directory of the trial is made: on the disk to measure, with a short path for the sockets in it.
 	Dir string
 }
@@ -157,7 +155,7 @@ func (r run) measure(ctx context.Context) (Figures, error) {
 
 // window lets the load run, and marks the part of it that is measured.
 func (r run) window(ctx context.Context) (from, to mark, err error) {
-	for r.ledger.Handled() < r.WarmJobs {
+	for r.ledger.Handled() < r.Stage.Finished {
 		if err := r.await(ctx, linger); err != nil {
 			return from, to, err
 		}

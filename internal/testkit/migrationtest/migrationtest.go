@@ -10,7 +10,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 // Contents is a snapshot in memory.
@@ -62,15 +61,21 @@ const Type = "mail"
 // Start is when every job was stored.
 var Start = time.Unix(1_700_000_000, 0).UTC()
 
-// kinds repeat in the order of the sequences. A job that is not remembered has no record before the migration.
-var kinds = []struct {
+func summaryKey(seq int64) string { return fmt.Sprintf("f/%016x", seq) }
+
+// kind says what a job has. One that is not remembered has no record before the migration.
+type kind struct {
 	status                        string
 	remembered, summary, callback bool
 	bodyBytes                     int
-}{
+}
+
+var finishedTask = kind{status: queue.StatusConfirmed, remembered: true, summary: true, bodyBytes: 10}
+
+var allKinds = []kind{
 	{status: queue.StatusStored, remembered: true},
 	{status: queue.StatusDeadLettered, remembered: true, callback: true},
-	{status: queue.StatusConfirmed, remembered: true, summary: true, bodyBytes: 10},
+	finishedTask,
 	{status: queue.StatusConfirmed, remembered: true, summary: true, bodyBytes: 3000},
 	{status: queue.StatusConfirmed, summary: true, callback: true, bodyBytes: 10},
 	{status: queue.StatusConfirmed, bodyBytes: 10},
@@ -79,8 +84,13 @@ var kinds = []struct {
 }
 
 // Jobs returns so many jobs of all kinds as release 0.7 exported them, and as a migrated queue must.
-func Jobs(n int64) (before, after Contents) {
-	eviction := queue.Metadata{Key: ledger.SummaryKey(0), Value: []byte(`{"e":1}`)}
+func Jobs(n int64) (before, after Contents) { return jobsOf(n, allKinds) }
+
+// FinishedTasks is Jobs for successes with small results.
+func FinishedTasks(n int64) (before, after Contents) { return jobsOf(n, []kind{finishedTask}) }
+
+func jobsOf(n int64, kinds []kind) (before, after Contents) {
+	eviction := queue.Metadata{Key: summaryKey(0), Value: []byte(`{"e":1}`)}
 	before = Contents{Cursor: n, Metadata: []queue.Metadata{eviction}}
 	after = Contents{Cursor: n, Metadata: []queue.Metadata{eviction}}
 	for seq := int64(1); seq <= n; seq++ {
@@ -103,7 +113,7 @@ func Jobs(n int64) (before, after Contents) {
 			started := ended.Add(-time.Second)
 			value := fmt.Appendf(nil, `{"id":%q,"t":%q,"w":"w","at":%d,"s":%d,"e":%d,"k":"key","a":2}`,
 				ref.MessageID, Type, Start.UnixMicro(), started.UnixMicro(), ended.UnixMicro())
-			before.Metadata = append(before.Metadata, queue.Metadata{Key: ledger.SummaryKey(seq), Value: value})
+			before.Metadata = append(before.Metadata, queue.Metadata{Key: summaryKey(seq), Value: value})
 			r.Type, r.Completion = Type, queue.Completion{Worker: "w", StartedAt: started, EndedAt: ended}
 		}
 		if kind.summary && r.Forgotten {
