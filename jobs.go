@@ -281,7 +281,7 @@ type JobStatus struct {
 	PayloadBytes    int
 	CancelRequested bool
 	// Type is the CloudEvents type, or empty for the default. StartedAt is that of the successful attempt.
-	// A finished job has these fields and its Worker only while its summary is kept.
+	// In a flow without results or history, only the latest 4,096 successes have their times and their Worker.
 	Type               string
 	StartedAt, EndedAt time.Time
 

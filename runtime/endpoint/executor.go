@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -69,6 +71,9 @@ var errStalled = errors.New("the queue gives no more rows")
 // rowsPerLoadTimeout is how many rows renew a load's deadline: a large backlog takes long even at full speed.
 const rowsPerLoadTimeout = 1000
 
+// loadLogInterval is the time between two lines about a load's progress.
+const loadLogInterval = 5 * time.Second
+
 func (p *Producer) load(a delivery.LoadQueue) {
 	rows := p.controller.NewPackedRows()
 	p.startQueueOperation(true, func(ctx context.Context) (delivery.Event, func()) {
@@ -77,9 +82,11 @@ func (p *Producer) load(a delivery.LoadQueue) {
 		stall := time.AfterFunc(timeout, func() { cancel(errStalled) })
 		defer stall.Stop()
 		defer cancel(nil)
+		logged := rate.Sometimes{Interval: loadLogInterval}
 		advance := func(progress string) {
 			stall.Reset(timeout)
 			p.executor.loadProgress.Store(&progress)
+			logged.Do(func() { p.log.Info("loading the queue", "progress", progress) })
 		}
 		defer p.executor.loadProgress.Store(nil)
 		var stored ages

@@ -2,8 +2,12 @@ package endpoint_test
 
 import (
 	"context"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/go-logr/logr/funcr"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
@@ -34,6 +38,12 @@ func TestTheProgressOfALoadIsShownAndRenewsItsDeadline(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		f := newPipedFlow(t, slowlyOpenedQueue{longQueue{back, 3, 300 * time.Millisecond}})
 		f.options.OperationTimeout = 100 * time.Millisecond
+		var logged atomic.Int64
+		f.options.Log = funcr.New(func(_, line string) {
+			if strings.Contains(line, `"progress"="opening"`) {
+				logged.Add(1)
+			}
+		}, funcr.Options{})
 		f.start(t)
 		for _, want := range []string{"opening", "1000 jobs read", "2000 jobs read"} {
 			eventually(t, want, func() bool {
@@ -43,6 +53,9 @@ func TestTheProgressOfALoadIsShownAndRenewsItsDeadline(t *testing.T) {
 		eventually(t, "the load has ended", func() bool { return f.stats(t).BacklogJobs == 3000 })
 		if message := jobs.Report(f.stats(t)).GetQueueMessage(); message != "" {
 			t.Errorf("message %q after the load", message)
+		}
+		if n := logged.Load(); n != 1 {
+			t.Errorf("ten reports in two seconds gave %d lines in the log, want 1", n)
 		}
 	})
 }

@@ -43,8 +43,8 @@ type Job struct {
 	DelayReason string `json:"delayReason,omitempty"`
 	// Type is the CloudEvents type. It is empty for the default type.
 	Type string `json:"type,omitempty"`
-	// StartedAt and DurationSeconds are those of the successful attempt. A finished job has these fields,
-	// its Type and its Worker only while its summary is kept.
+	// StartedAt and DurationSeconds are those of the successful attempt. In a flow without results or history,
+	// only the latest 4,096 successes have these fields and their Worker.
 	StartedAt       time.Time `json:"startedAt,omitzero"`
 	EndedAt         time.Time `json:"endedAt,omitzero"`
 	DurationSeconds float64   `json:"durationSeconds,omitempty"`

@@ -35,7 +35,7 @@ var (
 	})
 )
 
-// member is a job of a batch. Of one that the queue has forgotten, it has the id, the state and any summary.
+// member is a job of a batch. Of one that the queue no longer has, it has only the id and the state.
 type member struct {
 	endpoint.JobSummary
 	position int64

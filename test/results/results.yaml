@@ -352,6 +352,13 @@ losses: |
   When the node died, the other workers had its jobs after 11 s, and the longest stall was 0.3 s.
   An app that froze in a job with a timeout of an hour was restarted by its liveness probe after 39 s.
   On a full cluster, workers were back at their evicted or preempted producer within 24 s, and no job ran twice.
+migration: |
+  `go test ./runtime/queue/local ./runtime/queue/postgres -run - -bench Migration -benchtime 1x` at commit b48b0a25f899, 2 cores, load average 2.61.
+
+  | Queue | Time | Written |
+  |---|--:|--:|
+  | Local | 13 s | 1,750 MB |
+  | PostgreSQL | 61 s | 2,735 MB of WAL |
 mutants: |
   `make mutants RECORD=1` at commit b7d9e3f4390a, 2 cores, load average 5.26.
 
@@ -422,6 +429,9 @@ pooler: |
   | 1 | 690–820 µs | 2,800–3,100 µs |
   | 16 | 90–95 µs | 240 µs |
   | 340 | 39–44 µs | 49–59 µs |
+restart: |
+  A producer restarts over ten million waiting jobs of 32 B in a Local queue in 48 s, with a peak of 120 MiB of Go memory:
+  `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit e43fde5b, on two cores of an Intel Xeon.
 restart-history: |
   `workpulling run` with the flow of `init --tasks` at commit b312184c, on two cores of an AMD EPYC. One run each.
 
@@ -430,9 +440,6 @@ restart-history: |
   | After a stop | 1,364 MB | 1.02 | 12 s | 131 MiB |
   | After a kill under load | 1,389 MB | 1.01 | 12 s | 150 MiB |
   | Without a free list | 20,912 MB | 16 | Not measured | 467 MiB |
-restart: |
-  A producer restarts over ten million waiting jobs of 32 B in a Local queue in 48 s, with a peak of 120 MiB of Go memory:
-  `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit e43fde5b, on two cores of an Intel Xeon.
 sdk: |
   `make bench-sdk ARGS='--only python celery python-processes celery-prefork typescript bullmq celery-workpulling celery-redis celery-rabbitmq --rounds 5 --jobs 5000 --broker-jobs 1000 --singles 100'`
   at commit d492c02d, on two cores of an AMD EPYC, with Celery 5.6, a RabbitMQ 4.2 quorum queue, Node.js 26, BullMQ 6.9 and Redis 8.8.

@@ -545,8 +545,8 @@ type JobStatus struct {
 	CheckpointBytes int64              `protobuf:"varint,18,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
 	// type is the CloudEvents type, or empty for the default.
 	Type string `protobuf:"bytes,19,opt,name=type,proto3" json:"type,omitempty"`
-	// started_at is that of the successful attempt. A finished job has type, worker and these times only
-	// while its summary is kept.
+	// started_at is that of the successful attempt. In a flow without results or history, only the latest
+	// 4,096 successes have a worker and these times.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	EndedAt   *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// running_since is when the running attempt started. A list does not set it.
