@@ -39,8 +39,7 @@ func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails
 		return JobDetails{JobDetails: stored}, err
 	}
 	jq.queue.tasks.complete(&stored.JobInfo)
-	details := JobDetails{JobDetails: stored}
-	details.Worker = stored.Worker
+	details := JobDetails{JobDetails: stored, Worker: stored.Worker}
 	if stored.Status == queue.StatusStored {
 		details.JobProgress, err = jq.progress(ctx, stored.JobRef)
 		jq.describeFinalStep(&details.JobInfo, &details.BlockedBy)

@@ -14,6 +14,10 @@ import (
 // These encodings are stored, and have no checksum of their own. A decoded value shares no memory
 // with its input. Errors wrap queue.ErrConflict.
 
+type reader struct{ codec.Reader }
+
+func newReader(b []byte) reader { return reader{codec.Reader{Rest: b}} }
+
 // The flags of Details. The lowest two bits are the priority.
 const (
 	priorityBits  = 3
@@ -237,10 +241,6 @@ func DecodeCallback(b []byte) (queue.Callback, error) {
 	}
 	return finish(&r, "callback", c)
 }
-
-type reader struct{ codec.Reader }
-
-func newReader(b []byte) reader { return reader{codec.Reader{Rest: b}} }
 
 // finish returns a value that r has read, unless the input was malformed or has more.
 func finish[T any](r *reader, what string, value T) (none T, _ error) {
