@@ -70,7 +70,7 @@ func (s FinalStep) Unfinished() bool {
 	return s.State == StepWaiting || s.State == StepHeld || s.State == "stored"
 }
 
-// ShownState is the batch's state for people. Unlike State, it is complete only once the final step has ended.
+// ShownState is the batch's state for people. Unlike State, it is not complete while the final step has yet to run, or if it never will.
 func (b Batch) ShownState() string {
 	switch {
 	case b.FinalStep.State == StepHeld || b.FinalStep.State == "dead-lettered":
@@ -79,6 +79,8 @@ func (b Batch) ShownState() string {
 		return "incomplete"
 	case b.FinalStep.Unfinished() && b.State == "complete":
 		return "finishing"
+	case b.FinalStep.State == "cancelled" && b.State == "complete":
+		return b.FinalStep.State
 	}
 	return Word(b.State)
 }

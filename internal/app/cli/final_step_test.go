@@ -47,7 +47,7 @@ func TestHeldStepsAreShownReleasedAndCancelled(t *testing.T) {
 	s.prints("jobs retry jobs --state held --dry-run", 0, `Would release 1 final step\. .*without the results`)
 	s.prints("jobs retry jobs --state held", exitUsage, `without the results.*\(now 1\)\? Add --yes`)
 	s.prints("jobs retry jobs --state held --yes", 0, `^Released 1 final step\.\n$`)
-	s.until("batches list jobs", `(?s)july +complete [^\n]* cancelled\n.*june +complete [^\n]* succeeded, released without 1 of the results\n.*later [^\n]* waiting\n`)
+	s.until("batches list jobs", `(?s)july +cancelled [^\n]* cancelled\n.*june +complete [^\n]* succeeded, released without 1 of the results\n.*later [^\n]* waiting\n`)
 }
 
 func TestACancellationSaysWhatBecomesOfTheFinalStep(t *testing.T) {
@@ -66,7 +66,7 @@ func TestACancellationSaysWhatBecomesOfTheFinalStep(t *testing.T) {
 	s.prints("jobs cancel jobs --key acme --yes", 0, `Cancelled 1 job\.`)
 	s.until("batches status jobs may", `held by local\|may-1 \(cancelled\)`)
 	s.prints("batches cancel jobs may --yes -o json", 0, `"cancelled": 1`, `"matched": 1`, `"finalSteps": 1`)
-	s.prints("batches status jobs may", 0, `State: +complete`, `Step state: +cancelled`)
+	s.prints("batches status jobs may", 0, `State: +cancelled`, `Step state: +cancelled`)
 }
 
 func TestWaitingForABatchIncludesItsFinalStep(t *testing.T) {

@@ -43,7 +43,7 @@ func TestOnlyABatchThatHasSucceededLooksSo(t *testing.T) {
 		"step runs":      {"complete", client.BatchCounts{Confirmed: 2}, "stored", `"badge running">finishing<`},
 		"step held":      {"complete", client.BatchCounts{Confirmed: 1, Cancelled: 1}, "held", `"badge Warning">held<`},
 		"step failed":    {"complete", client.BatchCounts{Confirmed: 2}, "dead-lettered", `"badge Warning">held<`},
-		"step cancelled": {"complete", client.BatchCounts{Confirmed: 2}, "cancelled", `"badge Warning">complete<`},
+		"step cancelled": {"complete", client.BatchCounts{Confirmed: 2}, "cancelled", `"badge Warning">cancelled<`},
 	} {
 		row := flowPage{}.Row(client.Batch{State: c.state, Total: 2, Counts: c.counts, FinalStep: client.FinalStep{State: c.step}})
 		if got := htmlOf(t, "batch-state", row); !strings.Contains(got, c.badge) {
