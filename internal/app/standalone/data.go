@@ -140,6 +140,7 @@ func ours(dir string) error {
 // close removes what belongs to the run and gives the lock back.
 func (d *data) close() {
 	_ = d.removeRunDir() // the next run does the same
+	_ = posix.Unlock(d.lock)
 	d.lock.Close()
 }
 

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -55,6 +56,19 @@ func TestData(t *testing.T) {
 	if got := uid(second); got != "given" {
 		t.Errorf("a flow with a UID of its own is %q", got)
 	}
+}
+
+// A child process has a copy of every open file until it has started its program.
+func TestDataOpensAgainWhileAChildHasACopyOfTheLock(t *testing.T) {
+	dir := t.TempDir()
+	first := opens(t, dir)
+	inherited, err := syscall.Dup(int(first.lock.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Close(inherited)
+	first.close()
+	opens(t, dir).close()
 }
 
 func TestDataIgnoresItselfInGit(t *testing.T) {

@@ -17,6 +17,9 @@ func TryLock(file *os.File) error { return flock(file, unix.LOCK_EX) }
 // TryLockShared is TryLock for a lock that other readers may hold too.
 func TryLockShared(file *os.File) error { return flock(file, unix.LOCK_SH) }
 
+// Unlock releases a lock at once. Closing the file does not, while a child that is starting has a copy of it.
+func Unlock(file *os.File) error { return flock(file, unix.LOCK_UN) }
+
 func flock(file *os.File, mode int) error {
 	for {
 		switch err := unix.Flock(int(file.Fd()), mode|unix.LOCK_NB); {

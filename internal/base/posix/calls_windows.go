@@ -10,6 +10,7 @@ import (
 
 func TryLock(*os.File) error                    { return errors.ErrUnsupported }
 func TryLockShared(*os.File) error              { return errors.ErrUnsupported }
+func Unlock(*os.File) error                     { return errors.ErrUnsupported }
 func Map(*os.File, int) ([]byte, error)         { return nil, errors.ErrUnsupported }
 func MapWritable(*os.File, int) ([]byte, error) { return nil, errors.ErrUnsupported }
 func Unmap([]byte) error                        { return errors.ErrUnsupported }
