@@ -80,15 +80,38 @@ func TestRunningSetsOfEveryReleaseOpenWhole(t *testing.T) {
 // expectSameExports compares all that the queues store, before any producer has opened them.
 func (s sample) expectSameExports(i *installation) {
 	for _, f := range s.flows {
-		var got contents
-		must(i.t, i.findQueue(f).Export(i.t.Context(), func(snapshot queue.Snapshot) error {
-			got = collectSnapshot(i.t, snapshot)
-			return nil
-		}))
-		if diff := cmp.Diff(s.exported(i.t, f), got, cmp.Transformer("summarize", summarize)); diff != "" {
+		if diff := cmp.Diff(s.exported(i.t, f), i.contents(f), cmp.Transformer("summarize", summarize)); diff != "" {
 			i.t.Errorf("the export of %s (-release +this tree):\n%s", f.Name, diff)
 		}
 	}
+}
+
+// expectMigratedExports compares the jobs, results and callbacks once a producer has migrated the queues.
+// The answers of the API cover the metadata, and what the migration moves from there into the jobs.
+func (s sample) expectMigratedExports(i *installation) {
+	for _, f := range s.flows {
+		want := s.exported(i.t, f)
+		diff := cmp.Diff(want, i.contents(f), cmp.Transformer("summarize", summarize),
+			cmpopts.IgnoreFields(contents{}, "Cursor", "Metadata"),
+			cmpopts.IgnoreFields(queue.Record{}, "Type", "Completion"),
+			cmpopts.IgnoreFields(queue.Callback{}, "Type"),
+			// A producer accepts what its predecessor had only stored.
+			cmpopts.IgnoreFields(queue.Record{}, "Accepted"),
+			// A schedule that has come due adds a job.
+			cmpopts.IgnoreSliceElements(func(r queue.Record) bool { return r.StoreSeq > want.Cursor }),
+		)
+		if diff != "" {
+			i.t.Errorf("the export of %s after its migration (-release +this tree):\n%s", f.Name, diff)
+		}
+	}
+}
+
+func (i *installation) contents(f *flow) (c contents) {
+	must(i.t, i.findQueue(f).Export(i.t.Context(), func(snapshot queue.Snapshot) error {
+		c = collectSnapshot(i.t, snapshot)
+		return nil
+	}))
+	return c
 }
 
 // expectWhole checks that this tree reports what the release did, and then goes on as the release did.
@@ -100,6 +123,9 @@ func (s sample) expectWhole(i *installation) {
 		r.expectRepeats(f, s.repeatable(f))
 	}
 	r.stop(os.Interrupt)
+	if s.hasExports() {
+		s.expectMigratedExports(i)
+	}
 
 	i.callbacks.accept()
 	r = i.start(i.appPools(confirmAll, s.flows...)...)
