@@ -261,7 +261,7 @@ func (f *Flow) onJob(ctx context.Context, id string, r request) (Content, error)
 	r.query = query
 	content, err = f.call(ctx, r)
 	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "not-found" {
-		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window. " +
+		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or it has finished and was removed because of its age or of spec.results.maxBytes. " +
 			"To find a job by the start of its full id, SUBMITTER|ID, use `workpulling jobs list` with `--id-prefix`"
 	}
 	return content, err

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 
+	"github.com/go-logr/logr"
 	"golang.org/x/time/rate"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -71,8 +74,27 @@ var errStalled = errors.New("the queue gives no more rows")
 // rowsPerLoadTimeout is how many rows renew a load's deadline: a large backlog takes long even at full speed.
 const rowsPerLoadTimeout = 1000
 
-// loadLogInterval is the time between two lines about a load's progress.
+// loadLogInterval is the time between two lines about one stage of a load.
 const loadLogInterval = 5 * time.Second
+
+// loadLog logs each stage of a load when it begins, so that even a short migration leaves a line.
+type loadLog struct {
+	log logr.Logger
+
+	mu    sync.Mutex
+	stage string
+	pace  rate.Sometimes
+}
+
+func (l *loadLog) add(progress string) {
+	stage := strings.Join(strings.FieldsFunc(progress, unicode.IsDigit), "")
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if stage != l.stage {
+		l.stage, l.pace = stage, rate.Sometimes{Interval: loadLogInterval}
+	}
+	l.pace.Do(func() { l.log.Info("loading the queue", "progress", progress) })
+}
 
 func (p *Producer) load(a delivery.LoadQueue) {
 	rows := p.controller.NewPackedRows()
@@ -82,11 +104,11 @@ func (p *Producer) load(a delivery.LoadQueue) {
 		stall := time.AfterFunc(timeout, func() { cancel(errStalled) })
 		defer stall.Stop()
 		defer cancel(nil)
-		logged := rate.Sometimes{Interval: loadLogInterval}
+		logged := loadLog{log: p.log}
 		advance := func(progress string) {
 			stall.Reset(timeout)
 			p.executor.loadProgress.Store(&progress)
-			logged.Do(func() { p.log.Info("loading the queue", "progress", progress) })
+			logged.add(progress)
 		}
 		defer p.executor.loadProgress.Store(nil)
 		var stored ages

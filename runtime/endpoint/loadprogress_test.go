@@ -40,7 +40,7 @@ func TestTheProgressOfALoadIsShownAndRenewsItsDeadline(t *testing.T) {
 		f.options.OperationTimeout = 100 * time.Millisecond
 		var logged atomic.Int64
 		f.options.Log = funcr.New(func(_, line string) {
-			if strings.Contains(line, `"progress"="opening"`) {
+			if strings.Contains(line, `"loading the queue"`) {
 				logged.Add(1)
 			}
 		}, funcr.Options{})
@@ -54,8 +54,8 @@ func TestTheProgressOfALoadIsShownAndRenewsItsDeadline(t *testing.T) {
 		if message := jobs.Report(f.stats(t)).GetQueueMessage(); message != "" {
 			t.Errorf("message %q after the load", message)
 		}
-		if n := logged.Load(); n != 1 {
-			t.Errorf("ten reports in two seconds gave %d lines in the log, want 1", n)
+		if n := logged.Load(); n != 2 {
+			t.Errorf("two short stages gave %d lines in the log, want one each", n)
 		}
 	})
 }

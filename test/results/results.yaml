@@ -353,12 +353,13 @@ losses: |
   An app that froze in a job with a timeout of an hour was restarted by its liveness probe after 39 s.
   On a full cluster, workers were back at their evicted or preempted producer within 24 s, and no job ran twice.
 migration: |
-  `go test ./runtime/queue/local ./runtime/queue/postgres -run - -bench Migration -benchtime 1x` at commit b48b0a25f899, 2 cores, load average 2.61.
+  `go test ./runtime/queue/local ./runtime/queue/postgres -run - -bench Migration -benchtime 1x` at commit b48b0a25, on two cores of an AMD EPYC. One run each, with a warm cache.
+  For the second time, a control group limited the disk, and other tests shared the cores.
 
-  | Queue | Time | Written |
-  |---|--:|--:|
-  | Local | 13 s | 1,750 MB |
-  | PostgreSQL | 61 s | 2,735 MB of WAL |
+  | Queue | Time | Time at 125 MB/s and 3,000 IOPS | Written |
+  |---|--:|--:|--:|
+  | Local | 13 s | 24 s | 1,750 MB |
+  | PostgreSQL | 61 s | 68 s | 2,750 MB of WAL |
 mutants: |
   `make mutants RECORD=1` at commit b7d9e3f4390a, 2 cores, load average 5.26.
 
