@@ -360,6 +360,8 @@ migration: |
   |---|--:|--:|--:|
   | Local | 13 s | 24 s | 1,750 MB |
   | PostgreSQL | 61 s | 68 s | 2,750 MB of WAL |
+
+  On that disk, with an empty cache and memory limited to 512 MiB, the Local queue took 49 s.
 mutants: |
   `make mutants RECORD=1` at commit b7d9e3f4390a, 2 cores, load average 5.26.
 
