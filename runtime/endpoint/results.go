@@ -146,7 +146,7 @@ func (k *resultKeeper) readMany(ctx context.Context, ids []string, maxBytes int6
 
 // evictedSince reports whether a job has lost its result that ended at that time or later, and within the retention.
 func (k *resultKeeper) evictedSince(ctx context.Context, since time.Time) (bool, error) {
-	newest, err := k.queue.window.horizon(ctx)
+	newest, err := k.queue.window.evictedTo(ctx)
 	bounds, _ := k.get()
 	return !newest.Before(since) && k.clock.Since(newest) < bounds.MaxAge, queueError("reading the record of evictions", err)
 }

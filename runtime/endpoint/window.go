@@ -90,13 +90,13 @@ func (k *windowKeeper) evict(endedBy time.Time) {
 	k.unsaved = true
 }
 
-// horizon applies the bounds, and returns the end of the newest job that no longer fits, or the zero time.
-func (k *windowKeeper) horizon(ctx context.Context) (time.Time, error) {
+// evictedTo applies the bounds, and returns the end of the newest job that has lost its result early, or the zero time.
+func (k *windowKeeper) evictedTo(ctx context.Context) (time.Time, error) {
 	err := k.restore(ctx)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.usage.Trim(k.clock.Now(), k.bounds)
-	return k.usage.Horizon, err
+	return k.usage.EvictedTo, err
 }
 
 // save stores the usage once for each span and eviction, so a restart loses the count of at most one span.

@@ -43,7 +43,7 @@ const LostResultsOfStepAdvice = "A final step that reads the results fails witho
 const CorrectionAdvice = "To correct a job, submit it from an SDK with its full id and the option replace, or use Edit and submit again on a dead letter's page in the console."
 
 // IncompleteList explains Page.Incomplete.
-const IncompleteList = "This list may be incomplete: results were removed early, so older succeeded jobs are missing or lack their task. " +
+const IncompleteList = "This list may be incomplete: results were removed early, so older succeeded jobs can be missing. " +
 	"To keep more, raise the flow's spec.results.maxBytes."
 
 // LostResults describes the results that a batch has lost, or returns "".

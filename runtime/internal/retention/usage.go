@@ -24,6 +24,9 @@ const spansPerBound = 64
 type Usage struct {
 	// Horizon is the end of the newest job that no longer fits, or the zero time.
 	Horizon time.Time `json:"horizon,omitzero"`
+	// EvictedTo is the end of the newest job that has lost its result early. It lags behind Horizon,
+	// because a job stays for the shortest window, and an erased one has no result to lose.
+	EvictedTo time.Time `json:"evictedTo,omitzero"`
 	// Spans are in the order of time.
 	Spans []Span `json:"spans,omitempty"`
 }
@@ -72,23 +75,29 @@ func (u *Usage) Trim(now time.Time, bounds queue.ResultBounds) {
 	for i, s := range slices.Backward(u.Spans) {
 		room -= s.Bytes
 		if room < 0 {
-			u.Evict(s.End)
+			u.Horizon = later(u.Horizon, s.End)
 			u.Spans = slices.Delete(u.Spans, 0, i+1)
 			return
 		}
 	}
 }
 
-// Evict notes that the jobs which had ended by then no longer fit.
+// Evict notes that the jobs which had ended by then have lost their results.
 func (u *Usage) Evict(endedBy time.Time) {
-	if endedBy.After(u.Horizon) {
-		u.Horizon = endedBy
+	u.Horizon, u.EvictedTo = later(u.Horizon, endedBy), later(u.EvictedTo, endedBy)
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
 	}
+	return a
 }
 
 // Continue puts what an earlier producer has counted before this count.
 func (u *Usage) Continue(earlier Usage) {
-	u.Evict(earlier.Horizon)
+	u.Horizon = later(u.Horizon, earlier.Horizon)
+	u.Evict(earlier.EvictedTo)
 	u.Spans = slices.Concat(earlier.Spans, u.Spans)
 }
 
