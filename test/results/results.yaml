@@ -292,13 +292,13 @@ failover: |
   | Killed | 16 to 17 s | 18 to 23 s |
   | Partitioned | 16 to 17 s | 18 to 23 s |
 fan-out-growth: |
-  `go test ./test/goapi -run - -bench FanOutGrowth -benchtime 1x` at commit 25efb0bb, on two cores of an AMD EPYC. One run each.
+  `go test ./test/goapi -run - -bench FanOutGrowth -benchtime 1x` at commit b48b0a25, on two cores of an AMD EPYC. One run each.
 
   | Members | Store | Run | Read the results | List those that are retrying |
   |--:|--:|--:|--:|--:|
-  | 5,000 | 28 | 56 | 5.7 | 0.4 |
-  | 50,000 | 31 | 67 | 10 | 0.2 |
-  | 500,000 | 48 | 72 | 8.1 | 0.2 |
+  | 5,000 | 29 | 27 | 3.7 | 0.3 |
+  | 50,000 | 29 | 42 | 5.9 | 0.2 |
+  | 500,000 | 43 | 48 | 5.6 | 0.2 |
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
@@ -521,25 +521,25 @@ storm: |
   When 200 worker sidecars started at once in one process, all were bound after 2.3 s. Each made two API requests, and the producer four:
   `go test -tags integration ./test/integration/storm -v` at commit e43fde5b, on two cores of an Intel Xeon.
 tasks: |
-  `make bench ARGS='-only "^(sidecars-(tasks|history)-.*|sidecars-(http|grpc)-local|river-outputs|rabbitmq-quorum)/flood/256B/4w|^(sidecars-http-local|rabbitmq-quorum)/paced" -runs 3'` at commit 476847405d0d.
-  AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.86. Steal time: 0%.
+  `make bench ARGS='-only "^(sidecars-(tasks|history)-.*|sidecars-(http|grpc)-local|river-outputs|rabbitmq-quorum)/flood/256B/4w|^(sidecars-http-local|rabbitmq-quorum)/paced" -runs 3'` at commit 97877c88ea08.
+  AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v892, ext4, go1.27.5. Load average at the end: 5.79. Steal time: 1%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full | sidecars-http-local: 27,000 | rabbitmq-quorum: 33,000 | jobs/s | 0.79 |
-  | full, prefetch 500 | sidecars-http-local: 29,000 | rabbitmq-quorum: 33,000 | jobs/s | 0.86 |
-  | full | sidecars-grpc-local: 65,000 | rabbitmq-quorum: 33,000 | jobs/s | 1.9 |
-  | full, prefetch 500 | sidecars-grpc-local: 96,000 | rabbitmq-quorum: 33,000 | jobs/s | 2.9 |
-  | full | sidecars-tasks-local: 28,000 | rabbitmq-quorum: 33,000 | jobs/s | 0.85 |
-  | full, prefetch 500 | sidecars-tasks-local: 31,000 | rabbitmq-quorum: 33,000 | jobs/s | 0.93 |
-  | full | sidecars-tasks-postgres: 21,000 | river-outputs: 19,000 | jobs/s | 1.1 |
-  | full, prefetch 500 | sidecars-tasks-postgres: 20,000 | river-outputs: 19,000 | jobs/s | 1.1 |
-  | full | sidecars-history-local: 18,000 | sidecars-tasks-local: 28,000 | jobs/s | 0.64 |
-  | full, after a million jobs against none | sidecars-history-local: 17,000 | sidecars-history-local: 18,000 | jobs/s | 0.94 |
-  | 2,000/s | sidecars-http-local: 1.0 ms | rabbitmq-quorum: 1.1 ms | p50 | 0.91 |
-  | 2,000/s | sidecars-http-local: 4.7 ms | rabbitmq-quorum: 3.6 ms | p99 | 1.3 |
+  | full | sidecars-http-local: 19,000 | rabbitmq-quorum: 22,000 | jobs/s | 0.87 |
+  | full, prefetch 500 | sidecars-http-local: 23,000 | rabbitmq-quorum: 22,000 | jobs/s | 1.0 |
+  | full | sidecars-grpc-local: 58,000 | rabbitmq-quorum: 22,000 | jobs/s | 2.6 |
+  | full, prefetch 500 | sidecars-grpc-local: 83,000 | rabbitmq-quorum: 22,000 | jobs/s | 3.7 |
+  | full | sidecars-tasks-local: 28,000 | rabbitmq-quorum: 22,000 | jobs/s | 1.2 |
+  | full, prefetch 500 | sidecars-tasks-local: 37,000 | rabbitmq-quorum: 22,000 | jobs/s | 1.7 |
+  | full | sidecars-tasks-postgres: 24,000 | river-outputs: 14,000 | jobs/s | 1.7 |
+  | full, prefetch 500 | sidecars-tasks-postgres: 25,000 | river-outputs: 14,000 | jobs/s | 1.8 |
+  | full | sidecars-history-local: 17,000 | sidecars-tasks-local: 28,000 | jobs/s | 0.61 |
+  | full, after a million jobs against none | sidecars-history-local: 16,000 | sidecars-history-local: 17,000 | jobs/s | 0.96 |
+  | 2,000/s | sidecars-http-local: 1.2 ms | rabbitmq-quorum: 1.1 ms | p50 | 1.1 |
+  | 2,000/s | sidecars-http-local: 6.8 ms | rabbitmq-quorum: 4.3 ms | p99 | 1.6 |
 transactions: |
   `make bench-transactions` at commit 21086759, with PostgreSQL 15 and River 0.51, on two cores of an AMD EPYC.
 
