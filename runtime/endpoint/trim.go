@@ -57,7 +57,7 @@ func (k *resultKeeper) run(ctx context.Context) {
 
 // trimAll takes every step even after an error, because a full queue depends on the later ones.
 func (k *resultKeeper) trimAll(ctx context.Context) error {
-	_, restoreErr := k.queue.window.evictedTo(ctx)
+	restoreErr := k.queue.window.applyBounds(ctx)
 	bounds, _ := k.get()
 	now, maxAge := k.clock.Now(), k.queue.window.resultAge(bounds.MaxAge)
 

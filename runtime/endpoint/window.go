@@ -90,12 +90,20 @@ func (k *windowKeeper) evict(endedBy time.Time) {
 	k.unsaved = true
 }
 
-// evictedTo applies the bounds, and returns the end of the newest job that has lost its result early, or the zero time.
-func (k *windowKeeper) evictedTo(ctx context.Context) (time.Time, error) {
+// applyBounds shortens the window to the jobs that fit.
+func (k *windowKeeper) applyBounds(ctx context.Context) error {
 	err := k.restore(ctx)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.usage.Trim(k.clock.Now(), k.bounds)
+	return err
+}
+
+// evictedTo returns the end of the newest job that has lost its result early, or the zero time.
+func (k *windowKeeper) evictedTo(ctx context.Context) (time.Time, error) {
+	err := k.applyBounds(ctx)
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	return k.usage.EvictedTo, err
 }
 
