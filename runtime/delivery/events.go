@@ -131,6 +131,8 @@ type (
 	Reconfigure struct{ Config ControllerConfig }
 	// SetIntake opens or closes the door for new jobs (suspend, flow deletion). Dispatch of what is stored follows Dispatch.
 	SetIntake struct{ Open, Dispatch bool }
+	// SuspendTasks replaces the names of the tasks whose jobs are stored but do not start.
+	SuspendTasks struct{ Names []string }
 	// Redriven tells that a dead letter went back among the stored jobs, by a write under Epoch. It says nothing new to a Controller
 	// that has loaded the queue since. A host decides about a job only while the Controller does not hold it (Holds): before that,
 	// the Controller may not know yet that its dead letter is written, and may write it again.
@@ -196,6 +198,7 @@ func (QueueHasRoom) controllerEvent()       {}
 func (WatermarkSeen) controllerEvent()      {}
 func (Reconfigure) controllerEvent()        {}
 func (SetIntake) controllerEvent()          {}
+func (SuspendTasks) controllerEvent()       {}
 func (Redriven) controllerEvent()           {}
 func (Dropped) controllerEvent()            {}
 func (ClaimsResolved) controllerEvent()     {}

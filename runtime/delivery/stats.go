@@ -81,6 +81,10 @@ type Stats struct {
 	DelayReason string
 	// HistoryLoss says why a log or input was dropped within the last minute, or is 0.
 	HistoryLoss history.Loss
+	// DeclaredTasks merges the tables that the workers have announced, and is nil if none ever has.
+	DeclaredTasks *protocol.TaskTable
+	// LimitedTasks are the tasks that have a limit or are suspended, sorted by name.
+	LimitedTasks []LimitedTask
 	// Capabilities are all once a queue.FeatureQueue has been loaded, and otherwise none.
 	Capabilities protocol.Capabilities
 
@@ -143,6 +147,16 @@ type Stats struct {
 	Pauses uint64
 	// TrackedWorkers and TrackedStreams are how many pods and streams of workers are remembered.
 	TrackedWorkers, TrackedStreams int
+}
+
+// LimitedTask describes a task that has a limit or is suspended.
+type LimitedTask struct {
+	protocol.Task
+	Suspended bool
+	// Running counts the jobs that workers hold, and the abandoned handlers.
+	Running int
+	// Waits counts the due jobs that the task's own limits or its suspension hold back.
+	Waits waits.Counts
 }
 
 // BindingStats describes one binding.

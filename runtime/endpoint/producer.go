@@ -33,6 +33,8 @@ type ProducerOptions struct {
 	OperationTimeout time.Duration
 	// Intake is the initial state of SetIntake. The zero value neither accepts nor dispatches jobs.
 	Intake delivery.SetIntake
+	// SuspendedTasks is the initial state of SuspendTasks.
+	SuspendedTasks []string
 	// Credits limits the unanswered submissions of this process (4,096), and StreamCredits those of
 	// one gRPC producer stream (64).
 	Credits, StreamCredits int
@@ -137,6 +139,7 @@ type Producer struct {
 	// Owned by the loop.
 	config     delivery.ControllerConfig
 	intake     delivery.SetIntake
+	suspended  delivery.SuspendTasks
 	events     []delivery.Event // raised during a step, processed after it
 	stepping   bool
 	submitted  localMessages
@@ -175,6 +178,7 @@ func NewProducer(options ProducerOptions) *Producer {
 		penalties:  transport.NewPenalties(options.Clock.Now),
 		config:     options.Config,
 		intake:     options.Intake,
+		suspended:  delivery.SuspendTasks{Names: options.SuspendedTasks},
 		workers:    map[delivery.ConnID]*transport.Outbox[protocol.ToWorker]{},
 		podStreams: podStreams{},
 		producers:  map[delivery.ConnID]attachedProducer{},
@@ -272,6 +276,14 @@ func (p *Producer) SetIntake(intake delivery.SetIntake) {
 		if !intake.Open {
 			p.submitter.refuseWaiting(ErrSuspended)
 		}
+	})
+}
+
+// SuspendTasks replaces the names of the tasks whose jobs are stored but do not start.
+func (p *Producer) SuspendTasks(names []string) {
+	p.loop.post(func() {
+		p.suspended = delivery.SuspendTasks{Names: names}
+		p.step(p.suspended)
 	})
 }
 

@@ -63,6 +63,7 @@ func (p *Producer) startController() {
 	discoverableAt := p.options.ListeningSince.Add(settings.DiscoveryDelay)
 	p.step(delivery.Start{Shared: p.options.Shared, DiscoverableIn: max(0, discoverableAt.Sub(p.began))})
 	p.step(p.intake)
+	p.step(p.suspended)
 	p.attachSubmitter()
 	for _, conn := range slices.Sorted(maps.Keys(p.producers)) {
 		p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: p.producers[conn].credits, Notify: true})

@@ -19,4 +19,16 @@ const (
 	HeaderExpires   = "workpulling-expires"
 	HeaderPriority  = "workpulling-priority"
 	HeaderKey       = "workpulling-key"
+	// HeaderUnique is "true", or UniqueNamePrefix and a name.
+	HeaderUnique = "workpulling-unique"
+)
+
+// UniqueNamePrefix precedes the name in HeaderUnique.
+const UniqueNamePrefix = "name="
+
+// Keys that a producer gives to the job of a Task.OnFailure.
+const (
+	// HeaderFailed is the id of the dead letter, and HeaderFailureReason why it became one.
+	HeaderFailed        = "ce-workpullingfailed"
+	HeaderFailureReason = "ce-workpullingreason"
 )

@@ -163,6 +163,8 @@ type RegisterConsumer struct {
 	MaxPayloadBytes int
 	// Level is that of the worker's runtime.
 	Level int
+	// Tasks is nil unless the worker's app has announced its tasks. A worker registers again after a change.
+	Tasks *TaskTable
 }
 
 // RegistrationAck opens or confirms a binding. A BindingID that the worker does not hold yet resets its sub-flow: expect
@@ -346,6 +348,8 @@ type Delivery struct {
 	// LastAttempt says that the flow's limit allows no counted attempt after this one. Producers up to
 	// the release 83b9bf36 never set it.
 	LastAttempt bool
+	// Limited says that the producer applies a declaration of the job's task; see Task.NeedsProducer.
+	Limited bool
 	// History says what the settlement should carry.
 	History history.Settings
 	// Ticket lets the worker claim the job at a later registration.

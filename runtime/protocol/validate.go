@@ -104,6 +104,9 @@ func (m RegisterConsumer) Validate() error {
 	if err := checkEpoch(m.Epoch, m.Queue); err != nil {
 		return err
 	}
+	if err := m.Tasks.Validate(); err != nil {
+		return err
+	}
 	return checkClaims(m.Claims)
 }
 

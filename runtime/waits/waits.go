@@ -26,6 +26,11 @@ const (
 	Concurrency
 	Rate
 	Batch
+	TaskConcurrency
+	TaskRate
+	TaskSuspended
+	TaskValue
+	Unique
 	Reasons // their number
 )
 
@@ -43,7 +48,7 @@ const (
 	NoSlot      Demand = iota // another worker would not start it
 	SlotNow                   // for as long as it waits
 	SlotWhenDue               // from WakeAhead before its delay ends
-	SlotInTurn                // once its key and the flow's limits admit it
+	SlotInTurn                // once its key and the limits of its task and flow admit it
 	OneSlot                   // all such jobs together ask for one
 )
 
@@ -85,6 +90,12 @@ var table = [Reasons]Meaning{
 	Concurrency: {Blocked, SlotInTurn, LongestWait, "the flow's concurrency limit"},
 	Rate:        {Blocked, SlotInTurn, LongestWait, "the flow's rate limit"},
 	Batch:       {Scheduled, NoSlot, NoTime, "the jobs of its batch"},
+
+	TaskConcurrency: {Blocked, SlotInTurn, NoTime, "its task's concurrency limit"},
+	TaskRate:        {Blocked, SlotInTurn, NoTime, "its task's rate limit"},
+	TaskSuspended:   {Blocked, NoSlot, NoTime, "its suspended task to be resumed"},
+	TaskValue:       {Blocked, SlotInTurn, NoTime, "its task's concurrency limit for the value of its argument"},
+	Unique:          {Blocked, SlotInTurn, NoTime, "the earlier job of its unique name"},
 }
 
 // Meaning returns the reason's row of the table.

@@ -1417,7 +1417,9 @@ type RegisterConsumer struct {
 	// capabilities are sent until 0.9, for producers of 0.7. A worker with neither them nor a level is refused.
 	Capabilities []string `protobuf:"bytes,11,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	// level is that of the worker's runtime, as in FlowStats.
-	Level         int32 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`
+	Level int32 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`
+	// tasks is the JSON of the app's table of tasks, or empty if the app has announced none.
+	Tasks         []byte `protobuf:"bytes,13,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1534,6 +1536,13 @@ func (x *RegisterConsumer) GetLevel() int32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *RegisterConsumer) GetTasks() []byte {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
 }
 
 type Claim struct {
@@ -3026,8 +3035,10 @@ type Delivery struct {
 	// last_attempt says that the flow's limit allows no counted attempt after this one.
 	LastAttempt bool `protobuf:"varint,11,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
 	// keep_log and keep_input ask for those parts of Settlement.history.
-	KeepLog       bool `protobuf:"varint,12,opt,name=keep_log,json=keepLog,proto3" json:"keep_log,omitempty"`
-	KeepInput     bool `protobuf:"varint,13,opt,name=keep_input,json=keepInput,proto3" json:"keep_input,omitempty"`
+	KeepLog   bool `protobuf:"varint,12,opt,name=keep_log,json=keepLog,proto3" json:"keep_log,omitempty"`
+	KeepInput bool `protobuf:"varint,13,opt,name=keep_input,json=keepInput,proto3" json:"keep_input,omitempty"`
+	// limited says that the producer applies a declaration of the job's task.
+	Limited       bool `protobuf:"varint,14,opt,name=limited,proto3" json:"limited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3149,6 +3160,13 @@ func (x *Delivery) GetKeepLog() bool {
 func (x *Delivery) GetKeepInput() bool {
 	if x != nil {
 		return x.KeepInput
+	}
+	return false
+}
+
+func (x *Delivery) GetLimited() bool {
+	if x != nil {
+		return x.Limited
 	}
 	return false
 }
@@ -6770,7 +6788,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x02 \x01(\tR\tmessageId\x12\x1b\n" +
-	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\xf1\x02\n" +
+	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\x87\x03\n" +
 	"\x10RegisterConsumer\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x05R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x17\n" +
@@ -6785,7 +6803,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\n" +
 	" \x01(\x05R\x0fmaxPayloadBytes\x12\"\n" +
 	"\fcapabilities\x18\v \x03(\tR\fcapabilities\x12\x14\n" +
-	"\x05level\x18\f \x01(\x05R\x05level\"\xef\x01\n" +
+	"\x05level\x18\f \x01(\x05R\x05level\x12\x14\n" +
+	"\x05tasks\x18\r \x01(\fR\x05tasks\"\xef\x01\n" +
 	"\x05Claim\x12\x1b\n" +
 	"\tstore_seq\x18\x01 \x01(\x03R\bstoreSeq\x12\x1d\n" +
 	"\n" +
@@ -6930,7 +6949,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x03R\x04upTo\x12\x14\n" +
-	"\x05above\x18\x03 \x03(\x03R\x05above\"\xde\x03\n" +
+	"\x05above\x18\x03 \x03(\x03R\x05above\"\xf8\x03\n" +
 	"\bDelivery\x12\x1d\n" +
 	"\n" +
 	"worker_seq\x18\x01 \x01(\x03R\tworkerSeq\x12\x1b\n" +
@@ -6949,7 +6968,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\flast_attempt\x18\v \x01(\bR\vlastAttempt\x12\x19\n" +
 	"\bkeep_log\x18\f \x01(\bR\akeepLog\x12\x1d\n" +
 	"\n" +
-	"keep_input\x18\r \x01(\bR\tkeepInput\"k\n" +
+	"keep_input\x18\r \x01(\bR\tkeepInput\x12\x18\n" +
+	"\alimited\x18\x0e \x01(\bR\alimited\"k\n" +
 	"\x10SequencedMessage\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x128\n" +

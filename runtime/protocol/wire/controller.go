@@ -63,6 +63,7 @@ func (f *controllerFrames) sequence(m protocol.SequencedMessage) {
 func encodeDelivery(out *pb.Delivery, d *protocol.Delivery) {
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.WorkerSeq, d.StoreSeq, int32(d.Attempt), d.Redelivered
 	out.LastAttempt = d.LastAttempt
+	out.Limited = d.Limited
 	out.KeepLog = d.History.Logs
 	out.KeepInput = d.History.Inputs
 	out.StartWithinMilliseconds, out.MaxResultBytes = timetext.Milliseconds(d.StartWithin), int32(d.MaxResultBytes)
@@ -210,6 +211,7 @@ func decodeDelivery(out *protocol.Delivery, d *pb.Delivery) {
 	job := d.GetJob()
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.GetWorkerSeq(), d.GetStoreSeq(), int(d.GetAttempt()), d.GetRedelivered()
 	out.LastAttempt = d.GetLastAttempt()
+	out.Limited = d.GetLimited()
 	out.History.Logs = d.GetKeepLog()
 	out.History.Inputs = d.GetKeepInput()
 	out.Job.MessageID, out.Job.Headers, out.Job.Payload = job.GetMessageId(), job.GetHeaders(), job.GetPayload()

@@ -19,7 +19,7 @@ func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Register{Register: &pb.RegisterConsumer{
 			Version: int32(m.Version), Nonce: m.Nonce, PodUid: m.Incarnation.PodUID, BootNonce: m.Incarnation.BootNonce, Window: int32(m.Window),
 			Claims: encodeClaims(m.Claims), Epoch: m.Epoch, Queue: m.Queue, Watermark: m.Watermark, MaxPayloadBytes: int32(m.MaxPayloadBytes),
-			Level: int32(m.Level), Capabilities: workerCapabilities,
+			Level: int32(m.Level), Capabilities: workerCapabilities, Tasks: m.Tasks.JSON(),
 		}}}}
 	case protocol.Request:
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Request{Request: &pb.Request{
@@ -143,6 +143,12 @@ func decodeRegister(m *pb.RegisterConsumer) (protocol.FromWorker, error) {
 	if err != nil {
 		return nil, err
 	}
+	var tasks *protocol.TaskTable
+	if len(m.GetTasks()) > 0 {
+		if tasks, err = protocol.ParseTaskTable(m.GetTasks()); err != nil {
+			return nil, err
+		}
+	}
 	level := int(m.GetLevel())
 	if level == 0 && len(m.GetCapabilities()) == 0 {
 		level = protocol.OutdatedLevel
@@ -151,7 +157,7 @@ func decodeRegister(m *pb.RegisterConsumer) (protocol.FromWorker, error) {
 		Version: int(m.GetVersion()), Nonce: m.GetNonce(), Window: int(m.GetWindow()),
 		Incarnation: protocol.Incarnation{PodUID: m.GetPodUid(), BootNonce: m.GetBootNonce()}, Claims: claims,
 		Epoch: m.GetEpoch(), Queue: m.GetQueue(), Watermark: m.GetWatermark(), MaxPayloadBytes: int(m.GetMaxPayloadBytes()),
-		Level: level,
+		Level: level, Tasks: tasks,
 	}, checkIDs("nonce", m.GetNonce(), "pod uid", m.GetPodUid(), "boot nonce", m.GetBootNonce())
 }
 
