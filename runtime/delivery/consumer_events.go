@@ -105,6 +105,8 @@ type (
 	ConsumerPaused struct{ For time.Duration }
 	// ReconfigureConsumer replaces the tunables.
 	ReconfigureConsumer struct{ Config ConsumerConfig }
+	// AnnounceTasks sets the valid table that the worker registers with, at all its flows.
+	AnnounceTasks struct{ Tasks *protocol.TaskTable }
 	// OrphansGone says that the app process is gone that ran the handlers of an earlier sidecar process, while handlers of this one, if any,
 	// answer for themselves.
 	OrphansGone struct{}
@@ -133,6 +135,7 @@ func (Cordon) consumerEvent()              {}
 func (Uncordon) consumerEvent()            {}
 func (ConsumerPaused) consumerEvent()      {}
 func (ReconfigureConsumer) consumerEvent() {}
+func (AnnounceTasks) consumerEvent()       {}
 func (HoldClaims) consumerEvent()          {}
 func (OrphansGone) consumerEvent()         {}
 func (StreamBusy) consumerEvent()          {}

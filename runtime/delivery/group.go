@@ -18,6 +18,7 @@ type ConsumerGroup struct {
 	running running
 	dedup   dedup
 	usage   Usage
+	tasks   *protocol.TaskTable // nil until the app announces them
 
 	lastCheckpoint uint64 // the CheckpointID given last
 
@@ -157,6 +158,8 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 		}
 	case ReconfigureConsumer:
 		g.reconfigure(now, ev.Config)
+	case AnnounceTasks:
+		g.announce(now, ev.Tasks)
 	case HoldClaims:
 		if c := g.named(ev.Flow); c != nil {
 			c.takeOrphans(now, ev.Claims)
@@ -246,6 +249,20 @@ func (g *ConsumerGroup) reconfigure(now Now, cfg ConsumerConfig) {
 	for _, c := range g.flows {
 		c.memoryLimit = max(c.memoryLimit, memoryOf(&g.cfg))
 		if before.Window != g.cfg.Window && c.connected {
+			c.register(now)
+		}
+	}
+}
+
+// announce registers a changed table at once, so that each producer has it before any later demand.
+func (g *ConsumerGroup) announce(now Now, tasks *protocol.TaskTable) {
+	if g.tasks.Equal(tasks) {
+		return
+	}
+	g.tasks = tasks
+	for _, c := range g.flows {
+		if c.connected {
+			c.registration.notBefore = 0 // a refusal may have been about the old table
 			c.register(now)
 		}
 	}

@@ -376,3 +376,32 @@ func TestGroupIdleControlTraffic(t *testing.T) {
 		t.Fatalf("%d messages to one flow in ten idle minutes", got)
 	}
 }
+
+func TestAnnouncedTasksReachEveryFlow(t *testing.T) {
+	table := func(concurrency int) *protocol.TaskTable {
+		return &protocol.TaskTable{Tasks: []protocol.Task{{Name: "book", Concurrency: concurrency}}}
+	}
+	r := newGroupRig(t, nil, "a", "b", "late").up("a", "b")
+	registered := func(flow string) (tables []*protocol.TaskTable) {
+		for _, message := range r.flows[flow].said {
+			if m, ok := message.(protocol.RegisterConsumer); ok {
+				tables = append(tables, m.Tasks)
+			}
+		}
+		return tables
+	}
+	r.deliver("a", "running")
+	r.step(AnnounceTasks{table(1)})
+	r.step(AnnounceTasks{table(1)})
+	r.hear("b", protocol.RegistrationRefused{Nonce: r.flows["b"].nonce, Code: protocol.RefusedInvalid, RetryAfter: time.Minute})
+	r.step(AnnounceTasks{table(2)})
+	r.connect("late")
+	for _, flow := range []string{"a", "b"} {
+		r.equal("tables of "+flow, registered(flow), []*protocol.TaskTable{nil, table(1), table(2)})
+	}
+	r.equal("tables of a flow that connects later", registered("late"), []*protocol.TaskTable{table(2)})
+
+	r.finish("running")
+	r.equal("outcomes", r.outcomes("a"), []string{"running confirmed"})
+	r.equal("cancelled handlers", r.cancels, 0)
+}

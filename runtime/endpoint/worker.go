@@ -293,6 +293,12 @@ func (w *Worker) SetAppReady(ready bool) {
 	})
 }
 
+// AnnounceTasks tells the producers of all flows the app's tasks, and disturbs no running job. The
+// table must be valid. It is sent before the demand that a later SetAppReady causes.
+func (w *Worker) AnnounceTasks(tasks *protocol.TaskTable) {
+	w.loop.post(func() { w.step(delivery.AnnounceTasks{Tasks: tasks}) })
+}
+
 // Reconfigure replaces the tunables.
 func (w *Worker) Reconfigure(config delivery.ConsumerConfig) {
 	w.loop.post(func() { w.step(delivery.ReconfigureConsumer{Config: config}) })
