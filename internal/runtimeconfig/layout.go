@@ -28,7 +28,7 @@ const (
 	RunningFile  = StateDir + "/running"                           // the handlers in progress
 	QueueDir     = "/etc/workpulling/queue"                        // Secret volume of a PostgreSQL queue, in the producer's runtime only
 	RunDir       = "/var/run/workpulling"                          // emptyDir shared with the app
-	DrainSocket  = RunDir + "/drain.sock"                          // HTTP over a Unix socket, for prestop
+	DrainSocket  = RunDir + "/drain.sock"                          // HTTP over a Unix socket, for prestop and the app's table of tasks
 	IntakeSocket = RunDir + "/intake.sock"                         // HTTP intake over a Unix socket for the app beside a producer sidecar; no token needed inside the pod
 	// ProducerSocket is gRPC over a Unix socket for the app beside a producer sidecar: workpulling.v1, producer endpoints alone.
 	ProducerSocket = RunDir + "/producer.sock"
@@ -62,6 +62,9 @@ const (
 
 // EnvSocket tells an app where the Unix socket is that its sidecar serves gRPC on.
 const EnvSocket = "WORKPULLING_SOCKET"
+
+// EnvWorkerSocket tells an app where to announce its tasks outside a pod, which has DrainSocket.
+const EnvWorkerSocket = "WORKPULLING_WORKER_SOCKET"
 
 // EnvWorkerToken gives an HTTP app the secret that its sidecar sends with each job. Only a run on one
 // machine sets it, because a pod does not share its loopback address with other programs.

@@ -40,6 +40,7 @@ func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duratio
 	out.Flow = a.flow
 	out.Attempt = int32(d.Attempt)
 	out.LastAttempt = d.LastAttempt
+	out.Limited = d.Limited
 	out.Redelivered = d.Redelivered
 	out.StoreSequence = d.StoreSeq
 	out.Headers = forwardedHeaders(d.Job.Headers, expiryOf(d))

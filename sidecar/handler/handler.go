@@ -40,6 +40,8 @@ const (
 	// headerLastAttempt is sent with the last counted attempt that the flow allows. It has the prefix
 	// of headerFlow for the same reason.
 	headerLastAttempt = "X-Workpulling-Last-Attempt"
+	// headerLimited says that the producer applies what the job's task has declared.
+	headerLimited = "Workpulling-Limited"
 	// headerWorkerToken proves to the app that a job comes from its own sidecar.
 	headerWorkerToken = "Workpulling-Worker-Token"
 	// headerUninterrupted with the value true says that the work was not told to stop, although the

@@ -42,6 +42,8 @@ type reportServer struct {
 	lifetime context.Context //nolint:containedctx // the listener closes with it
 	// pool may be nil.
 	pool func() (concurrency int, flows []string)
+	// announce may be nil.
+	announce Announce
 
 	mu       sync.Mutex
 	base     string // of every job URL; empty until the listener is open
@@ -102,6 +104,9 @@ func (s *reportServer) listen(host string) error {
 	mux.HandleFunc("GET /{token}/cancellation", s.awaitCancellation)
 	if s.pool != nil {
 		mux.HandleFunc("GET /{token}/pool", s.getPool)
+	}
+	if s.announce != nil {
+		mux.HandleFunc("PUT /{token}/tasks", s.putTasks)
 	}
 	server := &http.Server{
 		Handler: mux, MaxHeaderBytes: 16 << 10,

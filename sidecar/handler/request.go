@@ -88,6 +88,9 @@ func (c *connection) appendHead(to []byte, d *protocol.Delivery) (head []byte, o
 	if d.LastAttempt {
 		to = appendHeader(to, headerLastAttempt, "true")
 	}
+	if d.Limited {
+		to = appendHeader(to, headerLimited, "true")
+	}
 	if d.History.Logs {
 		to = appendHeader(to, headerMaxLogBytes, strconv.Itoa(history.MaxLogBytes))
 	}

@@ -103,7 +103,7 @@ func (st *stream) receive(greeted chan<- struct{}) error {
 	if err != nil {
 		return hungUp(err, 0)
 	}
-	if err := st.hello(frame.GetHello()); err != nil {
+	if err := st.hello(frame); err != nil {
 		return err
 	}
 	close(greeted)
@@ -116,6 +116,9 @@ func (st *stream) receive(greeted chan<- struct{}) error {
 		}
 		if frame.GetHello() != nil {
 			return status.Error(codes.InvalidArgument, "hello belongs into the first frame alone")
+		}
+		if err := st.takeTasks(frame.GetTasks()); err != nil {
+			return err
 		}
 	}
 }
@@ -137,13 +140,17 @@ func (st *stream) unanswered() int {
 	return len(st.sent)
 }
 
-// hello opens the stream for deliveries.
-func (st *stream) hello(hello *appv1.Hello) error {
+// hello opens the stream for deliveries, after the worker has the first frame's tasks.
+func (st *stream) hello(first *appv1.AppFrame) error {
+	hello := first.GetHello()
 	switch {
 	case hello == nil:
 		return status.Error(codes.InvalidArgument, "the first frame has to say hello")
 	case hello.GetVersion() != AppVersion:
 		return status.Errorf(codes.FailedPrecondition, "the app speaks version %d of the app API, this sidecar speaks %d", hello.GetVersion(), AppVersion)
+	}
+	if err := st.takeTasks(first.GetTasks()); err != nil {
+		return err
 	}
 	if err := st.owner.greet(st, hello); err != nil {
 		return err

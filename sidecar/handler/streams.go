@@ -48,6 +48,8 @@ type StreamsOptions struct {
 	Changed func()
 	// EarlierEnded is told that no process of the app runs anything that an earlier process of this sidecar gave it.
 	EarlierEnded func()
+	// Announce receives the tables that the app sends.
+	Announce Announce
 	// Drain is the worker's, and DrainSignal returns the signal for its notices. Both may be nil.
 	Drain       *drainnotice.Tracker
 	DrainSignal func() string
@@ -70,7 +72,7 @@ type Streams struct {
 	waiting  []*attempt
 }
 
-// NewStreams returns Streams that welcome every app. Concurrency, Timeout, Changed and EarlierEnded may be nil.
+// NewStreams returns Streams that welcome every app. Concurrency, Timeout, Changed, EarlierEnded and Announce may be nil.
 func NewStreams(options StreamsOptions) *Streams {
 	if options.Concurrency == nil {
 		options.Concurrency = func() int { return 0 }
@@ -86,6 +88,9 @@ func NewStreams(options StreamsOptions) *Streams {
 	}
 	if options.EarlierEnded == nil {
 		options.EarlierEnded = func() {}
+	}
+	if options.Announce == nil {
+		options.Announce = func(*protocol.TaskTable) {}
 	}
 	if options.HelloTimeout <= 0 {
 		options.HelloTimeout = 10 * time.Second

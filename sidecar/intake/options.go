@@ -21,6 +21,7 @@ var notOptions = map[string]bool{
 	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true, strings.ToLower(headerReplaceJob): true,
 	"ce-workpullingmessageid": true, "ce-workpullingattempt": true, "ce-workpullingsequence": true, "ce-workpullingredelivered": true,
 	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true, "workpulling-max-log-bytes": true, "workpulling-worker-token": true,
+	"workpulling-limited":         true,
 	strings.ToLower(headerUnique): true, strings.ToLower(headerAfter): true, strings.ToLower(headerFanOut): true, waits.FinalStepHeader: true,
 }
 

@@ -43,7 +43,7 @@ func (w *worker) Status() delivery.ConsumerStatus {
 
 func serve(t *testing.T, socket string, w *worker) {
 	t.Helper()
-	server, err := drain.Listen(socket, w)
+	server, err := drain.Listen(socket, w, http.NotFoundHandler())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,6 +47,7 @@ type appCallbacks struct {
 	timeout, disconnectAfter func() time.Duration
 	drain                    *drainnotice.Tracker
 	drainSignal              func() string
+	announce                 handler.Announce
 }
 
 func newApp(lifetime context.Context, log logr.Logger, doc runtimeconfig.Worker, host string, durations *telemetry.HandlerSeconds, callbacks appCallbacks) *app {
@@ -60,10 +61,11 @@ func newApp(lifetime context.Context, log logr.Logger, doc runtimeconfig.Worker,
 		}
 		return callbacks.concurrency(), flows
 	})
+	a.http.ServeTasks(callbacks.announce)
 	a.streams = handler.NewStreams(handler.StreamsOptions{
 		Log: log, Namespace: doc.Namespace, Pool: doc.Pool, DisconnectAfter: callbacks.disconnectAfter,
 		Concurrency: callbacks.concurrency, Timeout: callbacks.timeout, Changed: callbacks.changed, EarlierEnded: callbacks.earlierEnded,
-		Drain: callbacks.drain, DrainSignal: callbacks.drainSignal,
+		Drain: callbacks.drain, DrainSignal: callbacks.drainSignal, Announce: callbacks.announce,
 	})
 	return a
 }

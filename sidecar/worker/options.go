@@ -28,7 +28,8 @@ type Options struct {
 	// worker has no Lease. Tests set Lease to replace the API server.
 	APIDir, PodName string
 	Lease           Lease
-	// DrainSocket is where the preStop hook asks for a drain, and AppSocket where the app opens streams.
+	// DrainSocket is where the preStop hook asks for a drain and the app announces its tasks, and
+	// AppSocket where the app opens streams.
 	DrainSocket, AppSocket string
 	// RunningFile records the running jobs across a restart of this process.
 	RunningFile string

@@ -22,6 +22,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/sidecar/config"
 	"github.com/workpulling/workpulling/sidecar/control"
 	"github.com/workpulling/workpulling/sidecar/handler"
@@ -182,7 +183,7 @@ func (s *Sidecar) openListeners(streamsCtx context.Context) error {
 	}
 	var controlled control.Worker = s.worker
 	if s.options.DrainSocket != "" {
-		drainServer, err := drain.Listen(s.options.DrainSocket, hookWorker{s.worker, s.drainTracker})
+		drainServer, err := drain.Listen(s.options.DrainSocket, hookWorker{s.worker, s.drainTracker}, handler.Announce(s.worker.AnnounceTasks))
 		if err != nil {
 			return err
 		}
@@ -231,6 +232,7 @@ func (s *Sidecar) buildWorker(leftRuns []endpoint.LeftRun, probes []runtimeconfi
 		disconnectAfter: func() time.Duration { return disconnectAfter(&s.document.Load().Value) },
 		drain:           s.drainTracker,
 		drainSignal:     func() string { return s.document.Load().Value.DrainSignal },
+		announce:        func(tasks *protocol.TaskTable) { s.worker.AnnounceTasks(tasks) },
 	})
 	s.app.http.WorkerToken = s.options.WorkerToken
 	s.app.down.Store(s.options.App != nil)

@@ -202,6 +202,7 @@ var table = []row{
 
 	{drainSocket, "POST /drain", served},
 	{drainSocket, "GET /status", served},
+	{drainSocket, "PUT /tasks", served},
 	{appSocket, "workpulling.app.v1.Worker/Work", served},
 
 	// Kubelet and Prometheus present nothing. What they read names no payload.

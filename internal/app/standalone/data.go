@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/internal/base/atomicfile"
@@ -30,6 +31,8 @@ type data struct {
 	lock *os.File
 	// realRun is the absolute path of run/, or of the directory that it links to.
 	realRun string
+	// workerSockets counts the paths that newWorkerSocket has returned.
+	workerSockets atomic.Int32
 }
 
 // intakeSocket is the name of the intake's Unix socket in run/.
@@ -151,6 +154,12 @@ func (d *data) run(path ...string) string {
 // socket returns the path of a socket below run/ for an app, which may run in any directory.
 func (d *data) socket(path ...string) string {
 	return filepath.Join(d.realRun, filepath.Join(path...))
+}
+
+// newWorkerSocket returns an unused path for a socket. It has a number in place of the worker's name,
+// so that it is short enough wherever intakeSocket is.
+func (d *data) newWorkerSocket() string {
+	return d.socket(fmt.Sprintf("w%d.sock", d.workerSockets.Add(1)))
 }
 
 // runDir makes a directory below run/.

@@ -203,8 +203,8 @@ func (p *poolPlan) name(replica int) string { return p.Name + "-" + strconv.Itoa
 
 // environment is that of a replica whose app is to listen on port, or to open its stream to socket.
 // Every local program can reach a port, so an app that listens gets a new secret.
-func (p *poolPlan) environment(set *manifest.Set, inherited []string, replica, port int, socket, intake string) (*environment, error) {
-	own := []string{"PORT=" + strconv.Itoa(port), "HOSTNAME=" + p.name(replica), EnvIntake + "=" + intake}
+func (p *poolPlan) environment(set *manifest.Set, inherited []string, replica, port int, socket, intake, tasks string) (*environment, error) {
+	own := []string{"PORT=" + strconv.Itoa(port), "HOSTNAME=" + p.name(replica), EnvIntake + "=" + intake, runtimeconfig.EnvWorkerSocket + "=" + tasks}
 	if p.streams() {
 		own = append(own, runtimeconfig.EnvSocket+"="+socket)
 	} else {

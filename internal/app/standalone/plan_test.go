@@ -90,14 +90,15 @@ func TestPlan(t *testing.T) {
 	if planned.replicas != 3 || planned.dir != dir || planned.grace.Seconds() != 37 {
 		t.Errorf("%d replicas in %s with %s", planned.replicas, planned.dir, planned.grace)
 	}
-	e, err := planned.environment(set, []string{"PATH=/bin", "PORT=9", "LEVEL=low"}, 1, 20001, "", "/intake.sock")
+	e, err := planned.environment(set, []string{"PATH=/bin", "PORT=9", "LEVEL=low"}, 1, 20001, "", "/intake.sock", "/w1.sock")
 	if err != nil {
 		t.Fatal(err)
 	}
 	token, _ := e.lookup("WORKPULLING_WORKER_TOKEN")
 	want := []string{
 		"GIVEN=by hand", "GREETING=hello packers-1", "HOSTNAME=packers-1", "KEY=k1", "LEVEL=low", "MEMORY=64", "NAME=packers-1",
-		"PATH=/bin", "PORT=20001", "S_LEVEL=high", "TIER=back", "WORKPULLING_INTAKE_SOCKET=/intake.sock", "WORKPULLING_WORKER_TOKEN=" + token,
+		"PATH=/bin", "PORT=20001", "S_LEVEL=high", "TIER=back", "WORKPULLING_INTAKE_SOCKET=/intake.sock",
+		"WORKPULLING_WORKER_SOCKET=/w1.sock", "WORKPULLING_WORKER_TOKEN=" + token,
 	}
 	if diff := cmp.Diff(want, slices.Sorted(slices.Values(e.pairs()))); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)

@@ -81,7 +81,8 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 		Log:        r.Log.WithValues("worker", name),
 		ConfigFile: filepath.Join(dir, "config.json"), ConfigPoll: configPoll,
 		CAFile: r.secretFile(sharedsecret.CAFile), TokenFile: filepath.Join(dir, "token"),
-		AppHost: loopback, StopTimeout: pool.drain(), App: process, Producers: producers, TracerProvider: r.TracerProvider,
+		DrainSocket: r.data.newWorkerSocket(),
+		AppHost:     loopback, StopTimeout: pool.drain(), App: process, Producers: producers, TracerProvider: r.TracerProvider,
 	}
 	if pool.streams() {
 		options.AppSocket = r.data.socket("workers", name, "s")
@@ -89,7 +90,7 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 	if err := writeDocument(options.ConfigFile, document); err != nil {
 		return nil, err
 	}
-	environment, err := pool.environment(r.plan.set, r.inherited(), number, port, options.AppSocket, r.data.socket(intakeSocket))
+	environment, err := pool.environment(r.plan.set, r.inherited(), number, port, options.AppSocket, r.data.socket(intakeSocket), options.DrainSocket)
 	if err != nil {
 		return nil, err
 	}

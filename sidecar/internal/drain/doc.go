@@ -1,5 +1,5 @@
 // Package drain is the pod-internal access to a worker's drain: an HTTP endpoint on a Unix socket that the prestop program calls
-// before the app gets its SIGTERM.
+// before the app gets its SIGTERM. The app announces its tasks on the same socket.
 // This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Invariants:

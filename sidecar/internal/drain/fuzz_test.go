@@ -21,7 +21,7 @@ func FuzzSocket(f *testing.F) {
 	w := &worker{drained: make(chan struct{})}
 	close(w.drained)
 	path := filepath.Join(testkit.SocketDir(f), "s")
-	server, err := drain.Listen(path, w)
+	server, err := drain.Listen(path, w, http.NotFoundHandler())
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -49,8 +49,8 @@ type Server struct {
 }
 
 // Listen opens the socket at path, replacing what an earlier process of the same pod left there. Its mode lets every user in
-// the pod connect, for the app may run as any.
-func Listen(path string, worker Worker) (*Server, error) {
+// the pod connect, for the app may run as any. tasks answers PUT /tasks.
+func Listen(path string, worker Worker, tasks http.Handler) (*Server, error) {
 	listener, err := socket.Listen(path)
 	if err != nil {
 		return nil, fmt.Errorf("opening the drain socket: %w", err)
@@ -63,6 +63,7 @@ func Listen(path string, worker Worker) (*Server, error) {
 		s.drain(w, r, worker)
 	})
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, worker.Status()) })
+	mux.Handle("PUT /tasks", tasks)
 	s.http = &http.Server{Handler: mux, MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
 	return s, nil
 }

@@ -52,7 +52,7 @@ func listen(t *testing.T, w *worker) *http.Client {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	server, err := drain.Listen(path, w)
+	server, err := drain.Listen(path, w, http.NotFoundHandler())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -210,7 +210,10 @@ type AppFrame struct {
 	// with hello, and may come later.
 	EarlierEnded bool `protobuf:"varint,4,opt,name=earlier_ended,json=earlierEnded,proto3" json:"earlier_ended,omitempty"`
 	// reports carry the progress and checkpoints of unanswered deliveries. They apply before the outcomes.
-	Reports       []*Report `protobuf:"bytes,5,rep,name=reports,proto3" json:"reports,omitempty"`
+	Reports []*Report `protobuf:"bytes,5,rep,name=reports,proto3" json:"reports,omitempty"`
+	// tasks is the JSON table of all the app's tasks, and replaces the worker's earlier table. Send it with each hello, and later if it
+	// changes. An invalid table ends the stream.
+	Tasks         string `protobuf:"bytes,6,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -278,6 +281,13 @@ func (x *AppFrame) GetReports() []*Report {
 		return x.Reports
 	}
 	return nil
+}
+
+func (x *AppFrame) GetTasks() string {
+	if x != nil {
+		return x.Tasks
+	}
+	return ""
 }
 
 // Hello opens a stream.
@@ -628,7 +638,10 @@ type Delivery struct {
 	// last_attempt says that the flow's limit allows no counted attempt after this one. It is false if that is unknown.
 	LastAttempt bool `protobuf:"varint,13,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
 	// max_log_bytes is how much of the end of an attempt's log the flow keeps. With 0, send no log.
-	MaxLogBytes   uint32 `protobuf:"varint,14,opt,name=max_log_bytes,json=maxLogBytes,proto3" json:"max_log_bytes,omitempty"`
+	MaxLogBytes uint32 `protobuf:"varint,14,opt,name=max_log_bytes,json=maxLogBytes,proto3" json:"max_log_bytes,omitempty"`
+	// limited says that the producer applies the concurrency, rate or failure task of the job's task. Without it, delay the job of a
+	// task that declares one.
+	Limited       bool `protobuf:"varint,15,opt,name=limited,proto3" json:"limited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +772,13 @@ func (x *Delivery) GetMaxLogBytes() uint32 {
 		return x.MaxLogBytes
 	}
 	return 0
+}
+
+func (x *Delivery) GetLimited() bool {
+	if x != nil {
+		return x.Limited
+	}
+	return false
 }
 
 // Header is one of a delivery.
@@ -1367,13 +1387,14 @@ var File_protocol_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\n" +
-	"\x19protocol/app/v1/app.proto\x12\x12workpulling.app.v1\"\xe9\x01\n" +
+	"\x19protocol/app/v1/app.proto\x12\x12workpulling.app.v1\"\xff\x01\n" +
 	"\bAppFrame\x12/\n" +
 	"\x05hello\x18\x01 \x01(\v2\x19.workpulling.app.v1.HelloR\x05hello\x127\n" +
 	"\boutcomes\x18\x02 \x03(\v2\x1b.workpulling.app.v1.OutcomeR\boutcomes\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\bR\aleaving\x12#\n" +
 	"\rearlier_ended\x18\x04 \x01(\bR\fearlierEnded\x124\n" +
-	"\areports\x18\x05 \x03(\v2\x1a.workpulling.app.v1.ReportR\areports\"~\n" +
+	"\areports\x18\x05 \x03(\v2\x1a.workpulling.app.v1.ReportR\areports\x12\x14\n" +
+	"\x05tasks\x18\x06 \x01(\tR\x05tasks\"~\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12%\n" +
 	"\x0emax_deliveries\x18\x02 \x01(\rR\rmaxDeliveries\x12\x10\n" +
@@ -1399,7 +1420,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12 \n" +
 	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12&\n" +
 	"\x0fmax_frame_bytes\x18\x05 \x01(\rR\rmaxFrameBytes\x12\"\n" +
-	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\xe2\x03\n" +
+	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\xfc\x03\n" +
 	"\bDelivery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -1418,7 +1439,8 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"checkpoint\x12(\n" +
 	"\x10max_result_bytes\x18\f \x01(\rR\x0emaxResultBytes\x12!\n" +
 	"\flast_attempt\x18\r \x01(\bR\vlastAttempt\x12\"\n" +
-	"\rmax_log_bytes\x18\x0e \x01(\rR\vmaxLogBytes\"0\n" +
+	"\rmax_log_bytes\x18\x0e \x01(\rR\vmaxLogBytes\x12\x18\n" +
+	"\alimited\x18\x0f \x01(\bR\alimited\"0\n" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"i\n" +
