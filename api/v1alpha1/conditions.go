@@ -141,6 +141,8 @@ const (
 	// while spec.suspend or spec.suspendDispatch is Enabled, and False
 	// while the flow resumes.
 	ReasonSuspended = "Suspended"
+	// ReasonTaskSuspended: the flow serves, but starts no job of spec.suspendTasks.
+	ReasonTaskSuspended = "TaskSuspended"
 	// ReasonDeleting: the object is being deleted; the message says what it waits
 	// for.
 	ReasonDeleting = "Deleting"
@@ -434,8 +436,11 @@ const (
 	// ReasonJobFailing: a job has failed three attempts or more, and is still retried.
 	ReasonJobFailing = "JobFailing"
 	// ReasonScheduleInvalid: one of spec.schedules has a wrong expression or time zone,
-	// and stores no jobs.
+	// and stores no jobs. Or it names a task that the workers do not have.
 	ReasonScheduleInvalid = "ScheduleInvalid"
+	// ReasonSuspendedTaskUnknown: spec.suspendTasks names a task that the workers do not
+	// have, so the task that was meant may still run.
+	ReasonSuspendedTaskUnknown = "SuspendedTaskUnknown"
 	// ReasonScheduleStepTooLarge: a step of a cron expression exceeds its field, as in
 	// `*/120` minutes, which runs hourly. Only `workpulling status` shows it.
 	ReasonScheduleStepTooLarge = "ScheduleStepTooLarge"

@@ -222,8 +222,8 @@ type JobsStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	Scheduled *int64 `json:"scheduled,omitempty"`
 
-	// blocked is the number of jobs that are due, but that spec.keys or spec.limits
-	// holds back. More workers would not start them.
+	// blocked is the number of jobs that are due, but that spec.keys, spec.limits,
+	// their task or their unique name holds back. More workers would not start them.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0

@@ -234,6 +234,16 @@ type WorkPullingFlowSpec struct {
 	// +optional
 	SuspendDispatch Switch `json:"suspendDispatch,omitempty"`
 
+	// suspendTasks names up to 64 tasks, by their CloudEvents type, of which no job starts.
+	// Their running jobs finish, and their new ones are stored while the backlog has room.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MinLength=1
+	// +kubebuilder:validation:items:MaxLength=253
+	SuspendTasks []string `json:"suspendTasks,omitempty"`
+
 	// deletionPolicy is what deleting the flow does to unfinished jobs and dead letters.
 	// Drain takes no more jobs, and waits until none of either is left. Refuse waits too,
 	// but keeps taking jobs. Discard drops them. Retain deletes the flow at once and keeps
@@ -767,6 +777,14 @@ type WorkPullingFlowStatus struct {
 	//
 	// +optional
 	Jobs *JobsStatus `json:"jobs,omitempty"`
+
+	// limitedTasks are the tasks that are suspended, or whose workers declare a limit.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=320
+	LimitedTasks []LimitedTaskStatus `json:"limitedTasks,omitempty"`
 
 	// workers is the number of workers that are bound to the producer. Absent means
 	// not reported.

@@ -116,6 +116,7 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 		parts = append(parts, flowstate.Count(n, "callback is", "callbacks are")+" not delivered")
 	}
 	text := strings.Join(parts, " and ")
+	suspended := o.state().SuspendedTasks(suspendedWithJobs(s))
 	switch reasons := flowstate.Waits(s); {
 	case unconfirmed == 0 && s.GetCallbackMessage() != "":
 		return stuck(text+"; "+s.GetCallbackMessage(), cmp.Or(s.GetCallbackRemedy(), "repair the receiver")+", or remove spec.callback")
@@ -127,6 +128,8 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 		return stuck(text, "list dead letters with "+o.state().ListDeadLetters()+" and redrive or drop each")
 	case o.suspendedBy() != "":
 		return stuck(text+", and the flow is suspended", "set "+o.suspendedBy()+" to Disabled so that they are worked off")
+	case suspended.Found():
+		return stuck(text+", and "+suspended.Cause, suspended.Remedy+" so that its jobs are worked off")
 	case flowstate.Startable(s) > 0 && len(s.GetWorkers()) == 0:
 		return o.lacksWorkers(text + ", and no worker is bound")
 	case s.GetJobs().GetBlockedKeys() > 0:
@@ -139,12 +142,24 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 			", or cancel them with "+o.state().Command("workpulling jobs cancel "+o.flow.Name+" ID"))
 	case reasons[waits.KeyBusy]+reasons[waits.Concurrency]+reasons[waits.Rate] > 0 && s.GetJobs().GetRunnable() == 0:
 		return waiting(text, "wait, relax spec.keys or spec.limits, or cancel them")
+	case reasons[waits.TaskConcurrency]+reasons[waits.TaskValue]+reasons[waits.TaskRate] > 0 && s.GetJobs().GetRunnable() == 0:
+		return waiting(text, "wait, relax the limits of their tasks, or cancel them")
 	case s.GetStallMessage() != "":
 		return stuck(text+"; "+s.GetStallMessage(), "repair the workers")
 	case s.GetDeadLetters() > 0:
 		return waiting(text, "wait until the workers have done the jobs, and re-drive or drop each dead letter")
 	}
 	return waiting(text, "wait until the workers have done them")
+}
+
+// suspendedWithJobs returns the suspended tasks that have due jobs.
+func suspendedWithJobs(s *protocolv1.FlowStats) (names []string) {
+	for _, task := range flowstate.LimitedTasks(s) {
+		if task.Suspended && task.Waiting > 0 {
+			names = append(names, task.Type)
+		}
+	}
+	return names
 }
 
 // lacksWorkers describes a deletion that waits for a worker, with the cause that a pool gives.

@@ -117,6 +117,24 @@ func TestEnding(t *testing.T) {
 				reporting(&protocolv1.FlowStats{State: "Suspended", ConfigHash: closed, BacklogJobs: 1}),
 			wantText: "set spec.suspend to Disabled",
 		},
+		"a suspended task with jobs": {
+			o: deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, BacklogJobs: 1, LimitedTasks: []*protocolv1.LimitedTask{
+				{Name: "idle", Suspended: true}, {Name: "mail", Suspended: true, Waits: []int64{waits.TaskSuspended: 1}},
+			}}),
+			wantText: "task \"mail\" is suspended; resume it with `workpulling resume orders --task 'mail' -n shop`",
+		},
+		"a suspended task without jobs": {
+			o: deleted(nil).reporting(&protocolv1.FlowStats{
+				State: "Draining", ConfigHash: closed, LimitedTasks: []*protocolv1.LimitedTask{{Name: "mail", Suspended: true}},
+			}),
+			wantRelease: true,
+		},
+		"a limited task": {
+			o: deleted(nil).reporting(&protocolv1.FlowStats{
+				State: "Draining", ConfigHash: closed, BacklogJobs: 1, Jobs: &protocolv1.JobCounts{Blocked: 1, Waits: []int64{waits.TaskRate: 1}},
+			}),
+			wantText: "relax the limits of their tasks",
+		},
 		"another flow's queue": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{QueueCode: runtimeconfig.QueueForeign}),
 			wantText: "leave that queue untouched",

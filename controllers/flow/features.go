@@ -26,6 +26,9 @@ var leveledFields = []leveledField{
 	{name: "the default of spec.deduplicationWindowSeconds, and so forgets ids before their results", level: 1, used: func(o *observation) bool {
 		return o.flow.Spec.Results != nil && o.flow.Spec.DeduplicationWindowSeconds == 0
 	}},
+	{name: "spec.suspendTasks", level: 1, used: func(o *observation) bool { return len(o.flow.Spec.SuspendTasks) > 0 }},
+	// Only a producer that applies these reports them, so this row can name only its standbys.
+	{name: "the limits and failure tasks that the workers declare", level: 1, used: func(o *observation) bool { return o.stats.Stats.GetAppliesTasks() }},
 }
 
 // featureConditions returns the conditions that the spec calls for, and the types of the others.

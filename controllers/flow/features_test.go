@@ -11,6 +11,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // withFeatures is a serving flow that uses every feature, with a current producer and worker.
@@ -30,6 +31,35 @@ func TestAProducerOf07IsReportedIfIDsShouldStayWithResults(t *testing.T) {
 		if got := o.featuresSupported(); got.Reason != want {
 			t.Errorf("with the window %d, the condition is %+v, want %s", window, got, want)
 		}
+	}
+}
+
+func TestAProducerOf07IsReportedIfItWouldIgnoreTasks(t *testing.T) {
+	o := serving()
+	o.flow.Spec.SuspendTasks = []string{"mail"}
+	o.stats.Stats.Level, o.stats.Stats.Jobs = 0, &protocolv1.JobCounts{Waits: []int64{0}}
+	if got := o.featuresSupported(); got.Reason != v1alpha1.ReasonProducerOutdated || !strings.Contains(got.Message, "spec.suspendTasks") {
+		t.Errorf("with a suspended task, the condition is %+v", got)
+	}
+	o = serving()
+	o.stats.Stats.AppliesTasks = true
+	o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1"}}
+	if got := o.featuresSupported(); got.Reason != v1alpha1.ReasonStandbyOutdated || !strings.Contains(got.Message, "that the workers declare") {
+		t.Errorf("with declared limits, the condition is %+v", got)
+	}
+}
+
+func TestStatusListsTheLimitedTasks(t *testing.T) {
+	o := serving()
+	o.stats.Stats.LimitedTasks = []*protocolv1.LimitedTask{{Name: "locate", StartsPerSecond: 2, Waits: []int64{waits.TaskRate: 7}}}
+	o.flow.Status, _ = makeStatus(o, plan{}, applied{})
+	want := []v1alpha1.LimitedTaskStatus{{Name: "locate", Limits: "2/s", WaitsFor: "7 jobs wait for their task's rate limit"}}
+	if diff := cmp.Diff(want, o.flow.Status.LimitedTasks); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	o.stats.Stats.LimitedTasks = nil
+	if status, _ := makeStatus(o, plan{}, applied{}); status.LimitedTasks != nil {
+		t.Errorf("a removed limit stays: %+v", status.LimitedTasks)
 	}
 }
 
@@ -108,6 +138,11 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			},
 			want: map[string]string{"Ready": "True/Suspended", "FeaturesSupported": "True/FeaturesSupported"},
 			text: []string{"new jobs are stored"},
+		},
+		"a suspended task": {
+			edit: func(o *observation) { o.flow.Spec.SuspendTasks = []string{"mail", "scan"} },
+			want: map[string]string{"Ready": "True/TaskSuspended", "DeliveryStalled": "False/NotStalled"},
+			text: []string{`task "mail" and 1 other are suspended`, "workpulling resume orders --task 'mail'"},
 		},
 		"blocked keys": {
 			edit: func(o *observation) { o.stats.Stats.Jobs.BlockedKeys = 2 },

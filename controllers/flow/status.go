@@ -133,6 +133,7 @@ func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 		if o.silent || o.stats.Connected {
 			status.Backlog, status.InFlight, status.Workers, status.DeadLetters, status.OrphanedJobs = nil, nil, nil, nil, nil
 			status.Jobs = nil
+			status.LimitedTasks = nil
 		}
 		return
 	}
@@ -142,6 +143,11 @@ func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 		status.Jobs = &v1alpha1.JobsStatus{
 			Scheduled: ptr.To(jobs.Scheduled), Blocked: ptr.To(jobs.Blocked), Runnable: ptr.To(jobs.Runnable), Running: ptr.To(jobs.Running),
 		}
+	}
+	status.LimitedTasks = nil
+	tasks := flowstate.LimitedTasks(s)
+	for _, task := range tasks[:min(len(tasks), v1alpha1.MaxLimitedTasks)] {
+		status.LimitedTasks = append(status.LimitedTasks, v1alpha1.LimitedTaskStatus{Name: task.Type, Limits: task.Limits, WaitsFor: task.WaitsFor})
 	}
 	status.Workers = ptr.To(int32(len(s.Workers)))
 	status.DeadLetters, status.OrphanedJobs = ptr.To(s.DeadLetters), ptr.To(s.OrphanedJobs)
@@ -213,6 +219,8 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 		return conditions.True(kind, callback.Reason, callback.Message)
 	case !o.taken(p):
 		return conditions.True(kind, v1alpha1.ReasonServing, notTaken)
+	case len(o.flow.Spec.SuspendTasks) > 0:
+		return conditions.True(kind, v1alpha1.ReasonTaskSuspended, o.state().SuspendedTasks(o.flow.Spec.SuspendTasks).Message())
 	}
 	return conditions.True(kind, v1alpha1.ReasonServing, "")
 }

@@ -87,6 +87,9 @@ func statusFields(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 		v.Jobs.Outage = false
 		v.Jobs.Waits = nil
 	}
+	for _, task := range v.LimitedTasks {
+		task.Running = 0
+	}
 	for _, s := range v.Sources {
 		s.StoredTotal = 0
 	}

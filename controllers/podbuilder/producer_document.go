@@ -24,6 +24,7 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	doc := runtimeconfig.Producer{
 		Delivery:        deliverySettings(spec),
 		SuspendDispatch: flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled,
+		SuspendTasks:    slices.Sorted(slices.Values(spec.SuspendTasks)),
 		Namespace:       flow.Namespace, Flow: flow.Name, FlowUID: string(flow.UID), QueueID: adoptedQueueID(flow),
 		Replicas: int(flow.ProducerReplicas()), Intake: intake,
 		QueueType: string(spec.Queue.Type), QueueBackoffMS: int64(spec.Queue.Retry.BackoffMilliseconds),

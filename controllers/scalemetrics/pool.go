@@ -16,7 +16,6 @@ import (
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/internal/scaling/sizing"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Snapshot computes all numbers.
@@ -174,7 +173,7 @@ func (w World) inFlight(h heard, pool *v1alpha1.WorkerPool) (held, slots, finish
 	}
 	// A job that ends on a draining worker lets a blocked one start, for which a replica must be there.
 	if h.givesOut() {
-		finishing -= min(finishing, bounded(flowstate.Waits(h.report).Sum(func(m waits.Meaning) bool { return m.Demand == waits.SlotInTurn })))
+		finishing -= min(finishing, bounded(flowstate.AwaitingAnEnd(h.report)))
 	}
 	// Workers can hold more jobs than the limits let run, for example just after a limit was lowered.
 	return held, min(held-finishing, bounded(jobs.WantedSlots)) + closed, finishing

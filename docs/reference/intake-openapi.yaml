@@ -647,6 +647,29 @@ paths:
                   queueFull: {type: boolean, description: 'The queue has no room for new jobs, or had none within the last minute. queueProblem says why.'}
                   loweredLimits: {type: array, items: {type: string}, description: 'Explains each size limit that the memory limit of the producer lowers.'}
                   tasks: {$ref: '#/components/schemas/Tasks'}
+                  limitedTasks:
+                    type: array
+                    description: The tasks that have a limit or are suspended, by name.
+                    items:
+                      type: object
+                      required: [type, limits, running, waiting]
+                      additionalProperties: false
+                      properties:
+                        type: {type: string}
+                        suspended: {type: boolean}
+                        concurrency: {type: integer, minimum: 1}
+                        per: {type: string, description: 'The argument for each of whose values the concurrency counts.'}
+                        startsPerSecond: {type: number}
+                        limits: {type: string, description: 'The fields above, as text for people.'}
+                        running: {type: integer, minimum: 0}
+                        waiting: {type: integer, minimum: 0, description: 'The due jobs that these limits or the suspension hold back.'}
+                        waitsFor: {type: string, description: 'What those jobs wait for, as text for people.'}
+                  declaredTasks:
+                    type: object
+                    description: The tasks that the workers have announced. It is absent until one has.
+                    properties:
+                      tasks: {type: array, items: {type: object, required: [name], properties: {name: {type: string}}}}
+                      others: {type: boolean, description: 'The workers may handle further types too.'}
                   schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}

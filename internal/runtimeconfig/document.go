@@ -35,6 +35,8 @@ type Producer struct {
 	QueueType string `json:"queueType"` // Local, Memory or PostgreSQL; not reloadable
 	// SuspendDispatch starts no job, whatever Intake says.
 	SuspendDispatch bool `json:"suspendDispatch,omitempty"`
+	// SuspendTasks are the tasks of which no job starts.
+	SuspendTasks []string `json:"suspendTasks,omitempty"`
 	// QueueSecret and QueueKey say which Secret holds the connection string of a PostgreSQL queue, and under which key: the name of a
 	// file in QueueDir. The name of the Secret is for messages.
 	QueueSecret         string `json:"queueSecret,omitempty"`

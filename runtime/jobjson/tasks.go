@@ -27,3 +27,19 @@ type Task struct {
 	// Running counts the task's jobs among those that the workers list.
 	Running int `json:"running,omitempty"`
 }
+
+// LimitedTask is a task that has a limit or is suspended. A zero sets no limit.
+type LimitedTask struct {
+	Type      string `json:"type"`
+	Suspended bool   `json:"suspended,omitempty"`
+	// Concurrency counts for each value of the argument Per, if that is set.
+	Concurrency     int     `json:"concurrency,omitempty"`
+	Per             string  `json:"per,omitempty"`
+	StartsPerSecond float64 `json:"startsPerSecond,omitempty"`
+	// Limits has the fields above as text for people.
+	Limits  string `json:"limits"`
+	Running int64  `json:"running"`
+	// Waiting counts the due jobs that the task's limits or its suspension hold back. WaitsFor says which do.
+	Waiting  int64  `json:"waiting"`
+	WaitsFor string `json:"waitsFor,omitempty"`
+}

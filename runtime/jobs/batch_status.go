@@ -108,12 +108,18 @@ func (s Service) hasMemberRunningAfter(ctx context.Context, b *batches.Batch, se
 
 // blocker says what keeps a batch from ending, and the remedy. It returns "" if it finds nothing.
 func (s Service) blocker(ctx context.Context, b *batches.Batch, stats endpoint.ProducerStats) string {
-	if cause := flowBlocker(stats); cause != "" || stats.BlockedKeys == 0 {
+	mayNeedPerson := stats.BlockedKeys > 0 || stats.Waits[waits.TaskSuspended] > 0
+	if cause := flowBlocker(stats); cause != "" || !mayNeedPerson {
 		return cause
 	}
-	job, found := s.findMember(ctx, b, delivery.JobBlocked, func(job endpoint.JobSummary) bool { return job.Wait == waits.KeyDead })
+	job, found := s.findMember(ctx, b, delivery.JobBlocked, func(job endpoint.JobSummary) bool {
+		return job.Wait == waits.KeyDead || job.Wait == waits.TaskSuspended
+	})
 	if !found {
 		return ""
+	}
+	if job.Wait == waits.TaskSuspended {
+		return "The task of a job is suspended. Resume it."
 	}
 	const remedy = " Redrive, replace or drop that dead letter."
 	// Another account may have replaced the job.

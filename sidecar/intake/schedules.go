@@ -16,7 +16,7 @@ import (
 
 // Scheduler describes a flow's schedules, and runs one on request.
 type Scheduler interface {
-	Schedules() []jobjson.Schedule
+	Schedules(endpoint.ProducerStats) []jobjson.Schedule
 	RunSchedule(ctx context.Context, name, request string) (id string, err error)
 }
 

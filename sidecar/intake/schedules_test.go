@@ -14,7 +14,7 @@ import (
 // scheduled is a scheduler whose schedules answer as their names say.
 type scheduled struct{}
 
-func (scheduled) Schedules() []jobjson.Schedule { return nil }
+func (scheduled) Schedules(endpoint.ProducerStats) []jobjson.Schedule { return nil }
 
 func (scheduled) RunSchedule(_ context.Context, name, request string) (string, error) {
 	if name == "bug" {

@@ -60,7 +60,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys, WaitsFor: flowstate.WaitsFor(report),
 		KeepsResults: s.Producer.KeepsResults(), Workers: make([]jobjson.Worker, len(workers)), Tasks: tasksView(stats.Tasks, workers),
-		PoolFailures: poolFailures(report),
+		PoolFailures: poolFailures(report), LimitedTasks: flowstate.LimitedTasks(report), DeclaredTasks: stats.DeclaredTasks,
 	}
 	if !report.QueueAvailable {
 		view.QueueProblem, view.QueueLacksMemory = report.QueueMessage, report.QueueCode == runtimeconfig.QueueNoMemory
@@ -77,7 +77,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		view.IntakeClosed = !stats.Intake.Open
 	}
 	if i.options.Scheduler != nil {
-		view.Schedules = i.options.Scheduler.Schedules()
+		view.Schedules = i.options.Scheduler.Schedules(stats)
 	}
 	if i.options.LoweredLimits != nil {
 		view.LoweredLimits = i.options.LoweredLimits()

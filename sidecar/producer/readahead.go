@@ -65,13 +65,27 @@ func (r readAhead) shortfall() int {
 func (r readAhead) hasRunnable() bool { return r.flow.Jobs.Runnable > 0 || r.flow.Startable > 0 }
 
 func (r readAhead) blockedByKeys() int {
-	return min(r.own.Keyed, max(0, r.flow.BacklogJobs-r.flow.Startable))
+	return min(r.own.Keyed, max(0, r.flow.BacklogJobs-r.flow.Startable-r.waitingForTasks()))
 }
 
-// heldBack counts the source's jobs that wait for their time or key. The flow does not tell whose
+// waitingForTasks counts the flow's jobs that their task or their unique name holds back.
+func (r readAhead) waitingForTasks() int {
+	w := r.flow.Waits
+	return int(w[waits.TaskConcurrency] + w[waits.TaskValue] + w[waits.TaskRate] + w[waits.TaskSuspended] + w[waits.Unique])
+}
+
+// blockedByTasks counts those of waitingForTasks that must be the source's. A higher guess would let
+// another submitter's limited jobs slow the source.
+func (r readAhead) blockedByTasks() int {
+	n := r.flow.Jobs
+	others := n.Scheduled + n.Blocked + n.Runnable + n.Running - r.waitingForTasks()
+	return min(r.waitingForTasks(), max(0, r.own.Unfinished-others))
+}
+
+// heldBack counts the source's jobs that wait for their time, key or task. The flow does not tell whose
 // those jobs are, so it can be too high if jobs from elsewhere wait for the same reason.
 func (r readAhead) heldBack() int {
-	return min(r.own.Unfinished, min(r.own.Timed, int(r.flow.Waits[waits.StartTime]))+r.blockedByKeys())
+	return min(r.own.Unfinished, min(r.own.Timed, int(r.flow.Waits[waits.StartTime]))+r.blockedByKeys()+r.blockedByTasks())
 }
 
 // headroom returns how many more jobs the source's limit allows.
@@ -95,11 +109,11 @@ func (r readAhead) slotsFor(depth int64) int {
 		return 0
 	case !r.hasRunnable() && s.Jobs.Scheduled+s.Jobs.Blocked > 0:
 		return min(slots, 1) // one more slot finds out whether the rest can start
-	case r.limitsKeys && 2*r.own.Keyed >= r.own.Unfinished:
-		// The broker may have no further key. So the pool at most doubles what the keys seen so far can
+	case r.limitsKeys && 2*r.own.Keyed >= r.own.Unfinished, 2*r.blockedByTasks() >= max(r.own.Unfinished, 1):
+		// The broker may have no further key or task. So the pool at most doubles what those seen so far can
 		// use, and less the more often they repeat.
 		usable := r.own.Unfinished - r.heldBack()
-		return min(slots, max(1, usable*usable/max(1, usable+r.blockedByKeys())))
+		return min(slots, max(1, usable*usable/max(1, usable+r.blockedByKeys()+r.blockedByTasks())))
 	}
 	return slots
 }

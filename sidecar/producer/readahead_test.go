@@ -57,6 +57,7 @@ func TestASourceGetsItsOwnShare(t *testing.T) {
 		flow               counts
 		own                own
 		maxJobs, backedOff int
+		limited            int64
 		full, limitsKeys   bool
 		want               [3]int // room, room with credit, and slots for 1000 messages
 	}{
@@ -73,10 +74,14 @@ func TestASourceGetsItsOwnShare(t *testing.T) {
 		"six keys seen once": {flow: counts{Running: 2, Runnable: 4}, own: own{Unfinished: 6, Keyed: 6}, limitsKeys: true, want: [3]int{0, 0, 6}},
 		"three keys repeat":  {flow: counts{Running: 2, Runnable: 1, Blocked: 3}, own: own{Unfinished: 6, Keyed: 6}, limitsKeys: true, want: [3]int{0, 0, 1}},
 		"jobs without keys":  {flow: counts{Running: 2, Runnable: 4}, own: own{Unfinished: 6}, limitsKeys: true, want: [3]int{0, 0, 1000}},
+
+		"its task is limited":     {flow: counts{Running: 1, Runnable: 1, Blocked: 90}, limited: 90, own: own{Unfinished: 92}, want: [3]int{0, 0, 1}},
+		"direct jobs are limited": {flow: counts{Running: 2, Runnable: 2, Blocked: 90}, limited: 90, own: own{Unfinished: 4, Keyed: 4}, want: [3]int{0, 0, 1000}},
 	} {
 		stats := delivery.Stats{Slots: 2, SlotLimit: math.MaxInt32, Jobs: c.flow, Startable: c.flow.Runnable, BacklogJobs: c.flow.Runnable + c.flow.Blocked}
 		stats.Waits[waits.StartTime] = int64(c.flow.Scheduled - c.backedOff)
 		stats.Waits[waits.Backoff] = int64(c.backedOff)
+		stats.Waits[waits.TaskRate] = c.limited
 		r := readAhead{flow: &endpoint.ProducerStats{Stats: stats, BacklogFull: c.full}, own: c.own, maxJobs: c.maxJobs, limitsKeys: c.limitsKeys}
 		room, withCredit := r.room(0)
 		if got := [3]int{room, withCredit, r.slotsFor(1000)}; got != c.want {

@@ -42,7 +42,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 			out.Volume = volumeUsage(m.dataDir, files.UnusedBytes(), document, stats)
 			out.LargestBatches = m.largestBatches()
 		}
-		scheduled := m.schedules().Report()
+		scheduled := m.schedules().Report().ForTasks(stats.Stats)
 		out.ScheduleProblems = scheduled.Problems
 		out.ScheduleWarnings = scheduled.Warnings
 		out.Sources = m.sources.statuses()

@@ -116,6 +116,13 @@ func (s *Sidecar) SuspendDispatch() {
 	s.parts.apply(next)
 }
 
+// SuspendTasks replaces spec.suspendTasks, on the terms of SetSuspended.
+func (s *Sidecar) SuspendTasks(names []string) {
+	next := *s.parts.wanted.Load()
+	next.Value.SuspendTasks = names
+	s.parts.apply(next)
+}
+
 // WorkerGone reports that a worker has ended permanently, for a program that supervises the workers.
 func (s *Sidecar) WorkerGone(podUID string) {
 	if term := s.parts.member.term.Load(); term != nil {

@@ -17,7 +17,9 @@ func (m *member) schedules() *schedules.Runner {
 }
 
 // Schedules describes the flow's schedules for the intake's status.
-func (m *member) Schedules() []jobjson.Schedule { return m.schedules().Report().Schedules }
+func (m *member) Schedules(stats endpoint.ProducerStats) []jobjson.Schedule {
+	return m.schedules().Report().ForTasks(stats.Stats).Schedules
+}
 
 // RunSchedule is schedules.Runner.RunNow for the intake.
 func (m *member) RunSchedule(ctx context.Context, name, request string) (string, error) {

@@ -47,6 +47,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 			Log:              s.Log.WithName("controller"),
 			OperationTimeout: seconds(document.OperationTimeoutSec),
 			Intake:           intakeOf(document),
+			SuspendedTasks:   document.SuspendTasks,
 			Results:          resultBounds(document),
 			HandOver:         m.shared,
 			Shared:           m.shared,
@@ -111,6 +112,7 @@ func (s *sidecar) configure(p *endpoint.Producer) {
 	p.Batches().SetCallbacks(document.BatchCallbacks)
 	s.member.sender.Load().SetReceiver(receiverOf(document))
 	p.Reconfigure(s.memory.controllerConfig(document))
+	p.SuspendTasks(document.SuspendTasks) // first, so that resuming the flow in the same edit starts none of their jobs
 	p.SetIntake(intakeOf(document))
 	if runner := s.member.schedules(); runner != nil {
 		runner.Configure(document.Schedules)

@@ -28,7 +28,7 @@ var (
 	sidecarFields = []string{
 		"allowedServiceAccounts", "callback.events", "intake.authentication", "producer.replicas", "producer.streamTimeoutSeconds",
 		"queue.operationTimeoutSeconds", "queue.postgreSQL", "queue.type", "recoverNonce", "results.maxBytes", "results.retentionSeconds",
-		"schedules", "suspendDispatch",
+		"schedules", "suspendDispatch", "suspendTasks",
 	}
 )
 

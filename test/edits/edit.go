@@ -126,6 +126,7 @@ var Flow = []Edit{
 	{Field: "runtime.resources.requests", Patch: `{"spec":{"runtime":{"resources":{"requests":{"memory":"48Mi"}}}}}`},
 	{Field: "schedules", Patch: `{"spec":{"schedules":[{"name":"daily","everySeconds":86400}]}}`, Undo: `{"spec":{"schedules":null}}`},
 	{Field: "suspendDispatch", Patch: `{"spec":{"suspendDispatch":"Enabled"}}`, Undo: `{"spec":{"suspendDispatch":null}}`},
+	{Field: "suspendTasks", Patch: `{"spec":{"suspendTasks":["report"]}}`, Undo: `{"spec":{"suspendTasks":null}}`},
 	{Field: "suspend", Patch: `{"spec":{"suspend":"Enabled"}}`, Undo: `{"spec":{"suspend":"Disabled"}}`},
 	{Field: "wakeAheadSeconds", Patch: `{"spec":{"wakeAheadSeconds":120}}`},
 }

@@ -4354,6 +4354,17 @@ spec:
                 - Enabled
                 - Disabled
                 type: string
+              suspendTasks:
+                description: suspendTasks names up to 64 tasks, by their CloudEvents
+                  type, of which no job starts. Their running jobs finish, and their
+                  new ones are stored while the backlog has room.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: set
               wakeAheadSeconds:
                 description: wakeAheadSeconds is how long before its start time a
                   scheduled job asks autoscalers for a worker. Set it to the time
@@ -4477,8 +4488,8 @@ spec:
                 properties:
                   blocked:
                     description: blocked is the number of jobs that are due, but that
-                      spec.keys or spec.limits holds back. More workers would not
-                      start them.
+                      spec.keys, spec.limits, their task or their unique name holds
+                      back. More workers would not start them.
                     format: int64
                     minimum: 0
                     type: integer
@@ -4555,6 +4566,38 @@ spec:
                     minimum: 1
                     type: integer
                 type: object
+              limitedTasks:
+                description: limitedTasks are the tasks that are suspended, or whose
+                  workers declare a limit.
+                items:
+                  description: LimitedTaskStatus describes a task that has a limit
+                    or is suspended.
+                  properties:
+                    limits:
+                      description: limits says what applies to the task, such as "suspended,
+                        1 at a time, 2/s".
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    name:
+                      description: name is the CloudEvents type of the task's jobs.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    waitsFor:
+                      description: waitsFor says how many of its jobs wait for each
+                        of those. Absent means none.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 320
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               lostJobs:
                 description: lostJobs is the total number of lost jobs, and never
                   decreases. For a Memory queue it adds up the jobs and dead letters

@@ -103,6 +103,9 @@ var scenarios = map[string]struct {
 		fires:  "HandlersFailing", ends: true,
 	},
 	"revision paused": {series: idle.with(series{"flow_paused_revisions": "1", "flow_backlog_jobs": "3", "flow_delayed_jobs": "3"}), fires: "HandlersFailing"},
+	"the failing task is suspended": {
+		series: idle.with(series{"flow_paused_revisions": "1", "flow_backlog_jobs": "3", "flow_wanted_slots": "0", runnable: "0"}),
+	},
 	"every job fails": {
 		series: idle.with(series{"flow_paused_revisions": "1", "flow_stalled": "1", "flow_backlog_jobs": "3"}), fires: "FlowStalled HandlersFailing",
 	},

@@ -5,6 +5,7 @@ package flowreport
 import (
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // Status is the flow at one moment. It is made from memory, without a read of the queue.
@@ -24,6 +25,10 @@ type Status struct {
 	// Tasks is nil until a job with a type has run.
 	Tasks     *jobjson.Tasks     `json:"tasks,omitempty"`
 	Schedules []jobjson.Schedule `json:"schedules,omitempty"`
+	// LimitedTasks is nil only from a producer that can neither limit nor suspend a task.
+	LimitedTasks []jobjson.LimitedTask `json:"limitedTasks,omitzero"`
+	// DeclaredTasks is nil until a worker has announced its tasks.
+	DeclaredTasks *protocol.TaskTable `json:"declaredTasks,omitempty"`
 	// PoolFailures has the latest failure of each pool that is paused or has a broken worker, as the caller
 	// may read it. A pool's own status lacks the handler's text.
 	PoolFailures map[string]string `json:"poolFailures,omitempty"`

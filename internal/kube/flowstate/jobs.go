@@ -23,15 +23,20 @@ func Startable(s *protocolv1.FlowStats) int64 {
 }
 
 // Waits returns the counts of a report's waiting jobs by reason.
-func Waits(s *protocolv1.FlowStats) (n waits.Counts) {
-	copy(n[:], s.GetJobs().GetWaits())
+func Waits(s *protocolv1.FlowStats) waits.Counts { return countsOf(s.GetJobs().GetWaits()) }
+
+// countsOf reads reported counts. An older producer has fewer reasons, and a newer one's further reasons are left out.
+func countsOf(reported []int64) (n waits.Counts) {
+	copy(n[:], reported)
 	return n
 }
 
 // WaitsFor says in one clause for each reason what a report's jobs wait for.
-func WaitsFor(s *protocolv1.FlowStats) string {
+func WaitsFor(s *protocolv1.FlowStats) string { return describeWaits(Waits(s)) }
+
+func describeWaits(counts waits.Counts) string {
 	var clauses []string
-	for why, n := range Waits(s) {
+	for why, n := range counts {
 		if text := " for " + waits.Reason(why).Meaning().Text; n > 0 {
 			clauses = append(clauses, Count(n, "job waits"+text, "jobs wait"+strings.ReplaceAll(text, " its ", " their ")))
 		}
@@ -175,6 +180,9 @@ func BacklogFull(s *protocolv1.FlowStats) Problem {
 	switch {
 	case !s.GetBacklogFull() || s.GetBacklogJobs() == 0:
 		return Problem{}
+	case Startable(s) == 0 && Waits(s)[waits.TaskSuspended] > 0:
+		return Warning(v1alpha1.ReasonBacklogFull, "the backlog is full, and has jobs of a suspended task, so submitters have to wait",
+			"resume the task, cancel its jobs, or raise spec.backlog")
 	case Startable(s) == 0:
 		return Warning(v1alpha1.ReasonBacklogFull, "the backlog is full of scheduled or blocked jobs, so submitters have to wait", "raise spec.backlog")
 	}

@@ -1,6 +1,7 @@
 package flowstate
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -21,7 +22,7 @@ func ScheduleCause(p *protocolv1.ScheduleProblem) string {
 func invalidSchedule(s *protocolv1.FlowStats) Problem {
 	for _, p := range s.GetScheduleProblems() {
 		if p.GetInvalid() != "" {
-			return Warning(v1alpha1.ReasonScheduleInvalid, p.GetInvalid(), "correct it in spec.schedules").
+			return Warning(v1alpha1.ReasonScheduleInvalid, p.GetInvalid(), cmp.Or(p.GetRemedy(), "correct it in spec.schedules")).
 				Causing("schedule " + p.GetName() + " does not run")
 		}
 	}

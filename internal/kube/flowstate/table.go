@@ -50,6 +50,7 @@ var table = []row{
 	{reasons: []string{v1alpha1.ReasonJobHeldBack}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.waitingSuspect},
 	{reasons: []string{v1alpha1.ReasonJobFailing}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.failingJob},
 	{reasons: []string{v1alpha1.ReasonScheduleInvalid}, condition: v1alpha1.ConditionDeliveryStalled, find: anyFlow(invalidSchedule)},
+	{reasons: []string{v1alpha1.ReasonSuspendedTaskUnknown}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.unknownSuspendedTask},
 	{reasons: []string{v1alpha1.ReasonScheduleHeldUp}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.heldUpSchedule},
 	{reasons: []string{v1alpha1.ReasonBacklogFull}, condition: v1alpha1.ConditionQueueAvailable, find: anyFlow(BacklogFull)},
 	{reasons: []string{v1alpha1.ReasonCallbackFailed}, condition: v1alpha1.ConditionCallbackFailing, find: anyFlow(Callback)},

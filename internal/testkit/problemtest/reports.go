@@ -48,6 +48,7 @@ func TroubledReports() (reports []TroubledReport) {
 		{"JobHeldBack/j3", &stats{WaitingSuspect: "/j3"}},
 		{"JobFailing/j4", &stats{FailingJob: "/j4", FailingJobType: "send", FailingJobReason: "500"}},
 		{"ScheduleInvalid", &stats{ScheduleProblems: []*protocolv1.ScheduleProblem{{Name: "a", Invalid: "no date"}}}},
+		{"SuspendedTaskUnknown", &stats{LimitedTasks: []*protocolv1.LimitedTask{{Name: "a", Suspended: true, Suggestion: `you may mean "b"`}}}},
 		{"ScheduleHeldUp/j5", &stats{ScheduleProblems: []*protocolv1.ScheduleProblem{{Name: "b", HeldUpBy: "/j5"}}}},
 		{"BacklogFull", &stats{BacklogFull: true, BacklogJobs: 1}},
 		{"CallbackFailed", &stats{CallbackMessage: "status 502"}},

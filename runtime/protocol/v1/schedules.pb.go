@@ -30,7 +30,9 @@ type ScheduleProblem struct {
 	// held_up_by is the id of the unfinished job that a due occurrence waits for.
 	HeldUpBy string `protobuf:"bytes,3,opt,name=held_up_by,json=heldUpBy,proto3" json:"held_up_by,omitempty"`
 	// store_error says why a due occurrence cannot be stored.
-	StoreError    string `protobuf:"bytes,4,opt,name=store_error,json=storeError,proto3" json:"store_error,omitempty"`
+	StoreError string `protobuf:"bytes,4,opt,name=store_error,json=storeError,proto3" json:"store_error,omitempty"`
+	// remedy goes with invalid. If it is empty, the definition needs correcting.
+	Remedy        string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -93,18 +95,26 @@ func (x *ScheduleProblem) GetStoreError() string {
 	return ""
 }
 
+func (x *ScheduleProblem) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 var File_protocol_v1_schedules_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_schedules_proto_rawDesc = "" +
 	"\n" +
-	"\x1bprotocol/v1/schedules.proto\x12\x0eworkpulling.v1\"~\n" +
+	"\x1bprotocol/v1/schedules.proto\x12\x0eworkpulling.v1\"\x96\x01\n" +
 	"\x0fScheduleProblem\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\ainvalid\x18\x02 \x01(\tR\ainvalid\x12\x1c\n" +
 	"\n" +
 	"held_up_by\x18\x03 \x01(\tR\bheldUpBy\x12\x1f\n" +
 	"\vstore_error\x18\x04 \x01(\tR\n" +
-	"storeErrorBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
+	"storeError\x12\x16\n" +
+	"\x06remedy\x18\x05 \x01(\tR\x06remedyBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
 
 var (
 	file_protocol_v1_schedules_proto_rawDescOnce sync.Once

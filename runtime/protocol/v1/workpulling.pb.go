@@ -4061,8 +4061,12 @@ type FlowStats struct {
 	// incomplete_batch is the id of a batch whose submitter has stopped before the final step. incomplete_batches counts all of them.
 	IncompleteBatch   string `protobuf:"bytes,115,opt,name=incomplete_batch,json=incompleteBatch,proto3" json:"incomplete_batch,omitempty"`
 	IncompleteBatches int64  `protobuf:"varint,116,opt,name=incomplete_batches,json=incompleteBatches,proto3" json:"incomplete_batches,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// limited_tasks are sorted by name.
+	LimitedTasks []*LimitedTask `protobuf:"bytes,117,rep,name=limited_tasks,json=limitedTasks,proto3" json:"limited_tasks,omitempty"`
+	// applies_tasks is set if the workers declare a limit or a failure task.
+	AppliesTasks  bool `protobuf:"varint,118,opt,name=applies_tasks,json=appliesTasks,proto3" json:"applies_tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4681,6 +4685,20 @@ func (x *FlowStats) GetIncompleteBatches() int64 {
 		return x.IncompleteBatches
 	}
 	return 0
+}
+
+func (x *FlowStats) GetLimitedTasks() []*LimitedTask {
+	if x != nil {
+		return x.LimitedTasks
+	}
+	return nil
+}
+
+func (x *FlowStats) GetAppliesTasks() bool {
+	if x != nil {
+		return x.AppliesTasks
+	}
+	return false
 }
 
 // HeldStep is the final step of a batch. If it has only a batch, that is gone.
@@ -6699,7 +6717,7 @@ var File_protocol_v1_workpulling_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
-	"\x1dprotocol/v1/workpulling.proto\x12\x0eworkpulling.v1\x1a\x1bprotocol/v1/schedules.proto\"\xd5\x02\n" +
+	"\x1dprotocol/v1/workpulling.proto\x12\x0eworkpulling.v1\x1a\x1bprotocol/v1/schedules.proto\x1a\x17protocol/v1/tasks.proto\"\xd5\x02\n" +
 	"\vWorkerFrame\x12>\n" +
 	"\bregister\x18\x01 \x01(\v2 .workpulling.v1.RegisterConsumerH\x00R\bregister\x123\n" +
 	"\arequest\x18\x02 \x01(\v2\x17.workpulling.v1.RequestH\x00R\arequest\x12'\n" +
@@ -7034,7 +7052,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xad\x1d\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\x94\x1e\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7128,7 +7146,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"held_steps\x18p \x01(\x03R\theldSteps\x12&\n" +
 	"\x0fresults_at_risk\x18q \x01(\tR\rresultsAtRisk\x12)\n" +
 	"\x10incomplete_batch\x18s \x01(\tR\x0fincompleteBatch\x12-\n" +
-	"\x12incomplete_batches\x18t \x01(\x03R\x11incompleteBatches\x1aY\n" +
+	"\x12incomplete_batches\x18t \x01(\x03R\x11incompleteBatches\x12@\n" +
+	"\rlimited_tasks\x18u \x03(\v2\x1b.workpulling.v1.LimitedTaskR\flimitedTasks\x12#\n" +
+	"\rapplies_tasks\x18v \x01(\bR\fappliesTasks\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xaf\x01\n" +
@@ -7437,6 +7457,7 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	nil,                              // 74: workpulling.v1.Job.HeadersEntry
 	nil,                              // 75: workpulling.v1.FlowStats.ExecutionsEntry
 	(*ScheduleProblem)(nil),          // 76: workpulling.v1.ScheduleProblem
+	(*LimitedTask)(nil),              // 77: workpulling.v1.LimitedTask
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -7506,35 +7527,36 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	76, // 64: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
 	76, // 65: workpulling.v1.FlowStats.schedule_warnings:type_name -> workpulling.v1.ScheduleProblem
 	49, // 66: workpulling.v1.FlowStats.held_step:type_name -> workpulling.v1.HeldStep
-	59, // 67: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	60, // 68: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	68, // 69: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	73, // 70: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	73, // 71: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	53, // 72: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 73: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 74: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	41, // 75: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	42, // 76: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	44, // 77: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	45, // 78: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	69, // 79: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	48, // 80: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	71, // 81: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 82: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 83: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	46, // 84: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	43, // 85: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	46, // 86: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	46, // 87: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	70, // 88: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	67, // 89: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	72, // 90: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	82, // [82:91] is the sub-list for method output_type
-	73, // [73:82] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	77, // 67: workpulling.v1.FlowStats.limited_tasks:type_name -> workpulling.v1.LimitedTask
+	59, // 68: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	60, // 69: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	68, // 70: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	73, // 71: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	73, // 72: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	53, // 73: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 74: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 75: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	41, // 76: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	42, // 77: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	44, // 78: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	45, // 79: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	69, // 80: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	48, // 81: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	71, // 82: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 83: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 84: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	46, // 85: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	43, // 86: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	46, // 87: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	46, // 88: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	70, // 89: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	67, // 90: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	72, // 91: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	83, // [83:92] is the sub-list for method output_type
+	74, // [74:83] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -7543,6 +7565,7 @@ func file_protocol_v1_workpulling_proto_init() {
 		return
 	}
 	file_protocol_v1_schedules_proto_init()
+	file_protocol_v1_tasks_proto_init()
 	file_protocol_v1_workpulling_proto_msgTypes[0].OneofWrappers = []any{
 		(*WorkerFrame_Register)(nil),
 		(*WorkerFrame_Request)(nil),

@@ -196,6 +196,7 @@ var flowCases = []Case{
 	{Name: "keys by type with maxConcurrency", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, maxConcurrency: 1}}`}},
 	{Name: "keys by type with maxJobs", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, maxJobs: 1}}`}, Refused: "defaultKey Type cannot be combined"},
 	{Name: "schedules", Base: Flow, Object: []string{`spec: {schedules: [{name: a, cron: "0 3 * * *", timeZone: Europe/Paris, type: clean_up}, {name: b, everySeconds: 20}]}`}},
+	{Name: "a task that is suspended twice", Base: Flow, Object: []string{`spec: {suspendTasks: [a, a]}`}, Refused: "Duplicate value"},
 	{Name: "a schedule without a time", Base: Flow, Object: []string{`spec: {schedules: [{name: a}]}`}, Refused: "set exactly one of cron and everySeconds"},
 	{Name: "a schedule with two times", Base: Flow, Object: []string{`spec: {schedules: [{name: a, cron: "@daily", everySeconds: 1}]}`}, Refused: "set exactly one of cron and everySeconds"},
 	{Name: "a period with a time zone", Base: Flow, Object: []string{`spec: {schedules: [{name: a, everySeconds: 1, timeZone: UTC}]}`}, Refused: "timeZone applies only to cron"},

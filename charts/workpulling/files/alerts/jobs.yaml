@@ -82,7 +82,7 @@ spec:
             summary: Flow {{ $labels.namespace }}/{{ $labels.flow }} has an old backlog.
             description: The oldest job has waited for {{ $value | humanizeDuration }}.
             runbook: docs/runbooks/WorkpullingBacklogOld.md
-        # A paused revision gets too few jobs to reach the share of failures.
+        # A paused revision gets too few jobs to reach the share of failures. It gets none if all are blocked, as by a suspended task.
         - alert: WorkpullingHandlersFailing
           expr: |
             (
@@ -91,6 +91,7 @@ spec:
                 > sum by (namespace, flow) (increase(workpulling_flow_confirmed_jobs_total[10m])) / 4
               or max by (namespace, flow) (workpulling_flow_paused_revisions) > 0
               and max by (namespace, flow) (workpulling_flow_backlog_jobs) > 0
+              unless max by (namespace, flow) (workpulling_flow_wanted_slots + workpulling_flow_delayed_jobs) == 0
             )
             unless on (namespace, flow) workpulling_flow_suspended == 1
           for: 15m
@@ -169,7 +170,7 @@ spec:
             severity: warning
           annotations:
             summary: A schedule of flow {{ $labels.namespace }}/{{ $labels.flow }} never runs.
-            description: Its expression or time zone is wrong, so it stores no jobs.
+            description: Its expression or time zone is wrong, or no worker has its task.
             runbook: docs/runbooks/WorkpullingScheduleInvalid.md
         - alert: WorkpullingCallbackFailing
           expr: max by (namespace, flow) (workpulling_flow_pending_callbacks and workpulling_flow_callback_failing == 1)
