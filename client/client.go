@@ -43,6 +43,8 @@ type backend interface {
 	setSuspended(ctx context.Context, flow string, suspended bool) error
 	// suspendDispatch ends a full suspension only after await has seen the new one in force.
 	suspendDispatch(ctx context.Context, flow string, await func(context.Context) error) error
+	// setTaskSuspended adds a name to spec.suspendTasks or removes it, and returns the names from before.
+	setTaskSuspended(ctx context.Context, flow, task string, suspended bool) ([]string, error)
 	// user returns the name of the caller.
 	user(ctx context.Context) (string, error)
 	// deniesAdmin reports whether the caller lacks the right to use the admin role.
@@ -84,7 +86,7 @@ func (f *Flow) Suspend(ctx context.Context) error {
 	return f.setSuspended(ctx, true)
 }
 
-// Resume undoes Suspend and SuspendDispatch.
+// Resume undoes Suspend and SuspendDispatch. Suspended tasks stay so.
 func (f *Flow) Resume(ctx context.Context) error {
 	return f.setSuspended(ctx, false)
 }

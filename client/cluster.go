@@ -159,10 +159,15 @@ func (c *cluster) patchSpec(ctx context.Context, name, spec string) (*v1alpha1.W
 	if err := c.logIn(ctx); err != nil {
 		return nil, err
 	}
+	flow, err := c.patch(ctx, name, fmt.Appendf(nil, `{"spec":%s}`, spec))
+	return flow, c.explainForFlow(ctx, err, "patch", name, access.Admin)
+}
+
+// patch returns the API server's error as it is.
+func (c *cluster) patch(ctx context.Context, name string, patch []byte) (*v1alpha1.WorkPullingFlow, error) {
 	var flow v1alpha1.WorkPullingFlow
-	err := c.custom.Patch(types.MergePatchType).Namespace(c.namespace).Resource(resourceFlows).Name(name).
-		Body(fmt.Appendf(nil, `{"spec":%s}`, spec)).Do(ctx).Into(&flow)
-	return &flow, c.explainForFlow(ctx, err, "patch", name, access.Admin)
+	err := c.custom.Patch(types.MergePatchType).Namespace(c.namespace).Resource(resourceFlows).Name(name).Body(patch).Do(ctx).Into(&flow)
+	return &flow, err
 }
 
 func (c *cluster) user(ctx context.Context) (string, error) {

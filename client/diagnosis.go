@@ -70,7 +70,7 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 	pools = slices.DeleteFunc(pools, evicted)
 	var found []Diagnosis
 	for _, d := range slices.Concat(deletion, stopping, []Diagnosis{o.noStatus(), o.suspended()}, paused,
-		[]Diagnosis{noWorkers}, stalls, failing, pools, warnings, hindered, []Diagnosis{o.handlerWarning(), o.producerUnreachable()}) {
+		[]Diagnosis{noWorkers}, stalls, failing, pools, warnings, hindered, []Diagnosis{o.handlerWarning(), o.producerUnreachable(), o.suspendedTasks()}) {
 		follows := len(found) > 0 && slices.Contains(consequences, d.Reason)
 		if d.Reason != "" && !follows {
 			found = append(found, d)
@@ -327,6 +327,13 @@ func (o observation) suspended() Diagnosis {
 	return Diagnosis{}
 }
 
+func (o observation) suspendedTasks() Diagnosis {
+	if p := flowstate.FlowOf(o.namespace, o.flow).SuspendedTasks(o.flow.Spec.SuspendTasks); p.Found() {
+		return o.ofFlow(p)
+	}
+	return Diagnosis{}
+}
+
 // noWorkers explains a flow to which no worker can deliver anything.
 func (o observation) noWorkers() Diagnosis {
 	counts := ptr.Deref(o.counts(), Counts{})
@@ -428,7 +435,7 @@ func (o observation) backlogFull() bool {
 
 // What blocked and scheduled jobs may wait for. A flow's status has only their phases, and no reasons.
 const (
-	forATurn = " for a turn under spec.keys or spec.limits, or for workers to return after a restart of the producer"
+	forATurn = " for a turn under spec.keys, spec.limits or the limits of a task, or for workers to return after a restart of the producer"
 	forATime = " for a start time or a retry"
 )
 

@@ -275,7 +275,7 @@ var diagnoses = map[string]struct {
 	},
 	"limited": {
 		func(o *observation) { o.report.Counts.Blocked = 1 },
-		"OK Limited: 1 job waits for a turn under spec.keys or spec.limits, or for workers to return after a restart of the producer.",
+		"OK Limited: 1 job waits for a turn under spec.keys, spec.limits or the limits of a task, or for workers to return after a restart of the producer.",
 	},
 	"waking": {
 		func(o *observation) { o.sleep(); o.report.Counts.Runnable = 1 },

@@ -20,6 +20,7 @@ func TestSplitIDFindsOnlyWhatMakesTheSameID(t *testing.T) {
 		"attributes of another": {"shop|1", [2]string{"shop", "2"}, [2]string{"shop", "1"}},
 		"idempotency key":       {jobID: "|ana|1"},
 		"hashed key":            {jobID: hashed},
+		"failure job":           {jobID: "||failure|7", attributes: [2]string{"shop", "1"}},
 		"id of a Go producer":   {jobID: "order-1", attributes: [2]string{"shop", "1"}},
 		"source that changes":   {jobID: "a b|1"},
 	} {

@@ -15,7 +15,7 @@ type Rights struct {
 	Submit bool
 	// Manage allows reading payloads, and every operation on any job or dead letter except Erase.
 	Manage bool
-	// Suspend allows Suspend, SuspendDispatch and Resume.
+	// Suspend allows suspending and resuming the flow and its tasks.
 	Suspend bool
 }
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/url"
 	"path/filepath"
 
 	"k8s.io/utils/clock"
@@ -55,7 +56,7 @@ func (s *standalone) send(flow string, _ access.Role, request *http.Request) (*h
 }
 
 // call sends a request that the run answers itself, and decodes the answer unless into is nil.
-func (s *standalone) call(ctx context.Context, method, path string, into *objects) error {
+func (s *standalone) call(ctx context.Context, method, path string, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, "http://localhost/v1/flows"+path, http.NoBody)
@@ -93,6 +94,15 @@ func (s *standalone) setSuspended(ctx context.Context, flow string, suspended bo
 
 func (s *standalone) suspendDispatch(ctx context.Context, flow string, _ func(context.Context) error) error {
 	return s.call(ctx, http.MethodPost, "/"+flow+"/suspend-dispatch", nil)
+}
+
+func (s *standalone) setTaskSuspended(ctx context.Context, flow, task string, suspended bool) (before []string, err error) {
+	operation := "/resume-task"
+	if suspended {
+		operation = "/suspend-task"
+	}
+	err = s.call(ctx, http.MethodPost, "/"+flow+operation+"?task="+url.QueryEscape(task), &before)
+	return before, err
 }
 
 func (s *standalone) user(context.Context) (string, error) { return localUser, nil }

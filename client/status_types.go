@@ -1,9 +1,13 @@
 package client
 
 import (
+	"slices"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/runtime/tasks"
 )
 
 // Status describes a flow at one moment.
@@ -113,6 +117,35 @@ type Live struct {
 	// Tasks is nil until a job with a type has run.
 	Tasks     *Tasks     `json:"tasks,omitempty"`
 	Schedules []Schedule `json:"schedules,omitempty"`
+	// LimitedTasks are the tasks that have a limit or are suspended.
+	LimitedTasks []LimitedTask `json:"limitedTasks,omitempty"`
+	// DeclaredTasks are the names of the tasks that the workers have announced.
+	DeclaredTasks []string `json:"declaredTasks,omitempty"`
+}
+
+// KnownTasks returns the sorted names of the tasks that the workers have announced, or of which a job has run.
+func (l *Live) KnownTasks() []string {
+	if l == nil {
+		return nil
+	}
+	names := slices.Clone(l.DeclaredTasks)
+	for _, task := range ptr.Deref(l.Tasks, Tasks{}).Items {
+		if task.Type != tasks.Other {
+			names = append(names, task.Type)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// suspendedJobs counts the due jobs of suspended tasks.
+func (l *Live) suspendedJobs() (jobs int64) {
+	for _, task := range l.LimitedTasks {
+		if task.Suspended {
+			jobs += task.Waiting
+		}
+	}
+	return jobs
 }
 
 // AtBrokers counts the messages that wait at the brokers of all sources, as far as that is known.
@@ -136,6 +169,7 @@ type Rates struct {
 	FailedAttempts float64 `json:"failedAttempts"`
 	// SecondsToEmpty is when the due jobs and the messages at brokers will be finished at this pace. It
 	// is 0 if there are none, if their number is not falling, or if too few have finished to tell.
+	// It leaves out the jobs of suspended tasks.
 	SecondsToEmpty float64 `json:"secondsToEmpty,omitempty"`
 }
 
@@ -159,7 +193,8 @@ func (s Status) RatesSince(earlier Status) (Rates, bool) {
 	arriving := max(0, rates.Stored+float64(s.Live.AtBrokers()-earlier.Live.AtBrokers())/seconds)
 	finished := float64(now.Confirmed+now.DeadLettered) - float64(then.Confirmed+then.DeadLettered)
 	if fall := finished/seconds - arriving; fall > 0 && finished >= minFinished && s.Counts != nil {
-		rates.SecondsToEmpty = float64(s.Counts.Blocked+s.Counts.Runnable+s.Counts.Running+s.Live.AtBrokers()) / fall
+		due := s.Counts.Blocked + s.Counts.Runnable + s.Counts.Running - s.Live.suspendedJobs()
+		rates.SecondsToEmpty = float64(max(due, 0)+s.Live.AtBrokers()) / fall
 	}
 	return rates, true
 }

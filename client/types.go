@@ -46,6 +46,8 @@ type (
 	Tasks = jobjson.Tasks
 	// Task counts the attempts of one type.
 	Task = jobjson.Task
+	// LimitedTask is a task that has a limit or is suspended.
+	LimitedTask = jobjson.LimitedTask
 	// Schedule is the state of one of a flow's spec.schedules.
 	Schedule = jobjson.Schedule
 	// Page is a part of a list: Items, oldest first, and Next, the after of the following page or 0 at

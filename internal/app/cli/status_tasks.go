@@ -30,3 +30,11 @@ func describeTasks(tasks *client.Tasks) string {
 	notes.addField("Advice", tasks.Advice)
 	return t.compact().String() + notes.String()
 }
+
+func listLimitedTasks(tasks []client.LimitedTask) table {
+	t := table{{"LIMITED TASK", "LIMITS", "RUNNING", "WAITING"}}
+	for _, task := range tasks {
+		t.add(task.Type, task.Limits, fmt.Sprint(task.Running), task.WaitsFor)
+	}
+	return t.compact()
+}

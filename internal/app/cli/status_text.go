@@ -33,7 +33,7 @@ func listFlows(flows []client.Status) table {
 func describeFlow(s flowStatus, diagnosis string) string {
 	blocks := []string{diagnosis, summarizeFlow(s).String(), listPools(s.Pools).String()}
 	if s.Live != nil {
-		blocks = append(blocks, describeTasks(s.Live.Tasks), listSchedules(s.Live.Schedules).String(),
+		blocks = append(blocks, describeTasks(s.Live.Tasks), listLimitedTasks(s.Live.LimitedTasks).String(), listSchedules(s.Live.Schedules).String(),
 			listWorkers(s.Live.Workers).String(), listSources(s.Live.Sources).String())
 	}
 	return paragraphs(blocks...)

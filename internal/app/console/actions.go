@@ -58,6 +58,10 @@ func act(r *http.Request, flow *client.Flow) (outcome, error) {
 		return outcome{Message: "The flow stores new jobs and starts none. Running jobs finish."}, flow.SuspendDispatch(ctx)
 	case "resume":
 		return outcome{Message: "Resuming the flow."}, flow.Resume(ctx)
+	case "suspend-task":
+		return suspendTask(ctx, flow, query.Get("task"))
+	case "resume-task":
+		return outcome{Message: "Resuming the task."}, flow.ResumeTask(ctx, query.Get("task"))
 	case "run":
 		return outcome{Message: "The job is due now."}, flow.RunNow(ctx, id, reason)
 	case "cancel":
@@ -95,6 +99,15 @@ func act(r *http.Request, flow *client.Flow) (outcome, error) {
 	default:
 		return outcome{}, invalid("there is no action %q", action)
 	}
+}
+
+func suspendTask(ctx context.Context, flow *client.Flow, task string) (outcome, error) {
+	done := outcome{Message: "No job of the task starts. Running jobs finish."}
+	known, err := flow.SuspendTask(ctx, task)
+	if !known {
+		done.Message += " " + jobtext.TaskUnchecked
+	}
+	return done, err
 }
 
 func cancelled(c client.Cancellation, err error) (outcome, error) {

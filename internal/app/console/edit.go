@@ -17,6 +17,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/base/textenc"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/waits"
 )
 
@@ -93,6 +94,9 @@ func draftToRunAgain(event client.Event) (draft, error) {
 		}
 	}
 	maps.DeleteFunc(event.Attributes, func(name, _ string) bool {
+		if header := protocol.HeaderCloudEvent + name; header == protocol.HeaderFailed || header == protocol.HeaderFailureReason {
+			return false // they are part of a failure task's input
+		}
 		return strings.HasPrefix(name, "workpulling") || slices.Contains([]string{"time", "traceparent", "tracestate"}, name)
 	})
 	job := client.Submission{ID: newJobID(), ContentType: event.ContentType, Payload: event.Payload, Key: event.Key, Priority: event.Priority}

@@ -49,10 +49,10 @@ func TestDraftKeepsTheTimesThatLieAhead(t *testing.T) {
 func TestRunningAgainMakesAnUnrelatedJob(t *testing.T) {
 	event := client.Event{
 		ID: "1", Key: "k", NotBefore: epoch, Expires: epoch, Source: "shop", ReplaceByID: true,
-		Attributes: map[string]string{"type": "mail", "time": "t", "workpullingfile": "f"},
+		Attributes: map[string]string{"type": "mail", "time": "t", "workpullingfile": "f", "workpullingfailed": "j", "workpullingreason": "r"},
 	}
 	got, err := draftToRunAgain(event)
-	want := client.Event{ID: got.ID, Key: "k", Attributes: map[string]string{"type": "mail"}}
+	want := client.Event{ID: got.ID, Key: "k", Attributes: map[string]string{"type": "mail", "workpullingfailed": "j", "workpullingreason": "r"}}
 	if diff := cmp.Diff(want, got.Event); diff != "" || err != nil || got.ID == event.ID {
 		t.Errorf("id %s, %v: %s", got.ID, err, diff)
 	}

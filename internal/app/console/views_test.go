@@ -23,10 +23,11 @@ func pagesWith(text string) map[string]any {
 	status := client.Status{
 		Name: "a", Diagnosis: client.Diagnosis{Cause: strings.ReplaceAll(text, "`", "")}, Counts: &client.Counts{}, Pools: []client.Pool{{Name: "a", Scaling: text, Problem: text}},
 		Live: &client.Live{
-			Workers:   []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text, Type: text}}}},
-			Tasks:     &client.Tasks{Advice: text, Items: []client.Task{{Type: text, Failing: true}}},
-			Schedules: []client.Schedule{{Name: text, Type: text, When: text, LastJob: text, LastState: "confirmed", Problem: text}},
-			Sources:   []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200), SetAside: 2, SetAsideMessage: text}},
+			Workers:      []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text, Type: text}}}},
+			Tasks:        &client.Tasks{Advice: text, Items: []client.Task{{Type: text, Failing: true}}},
+			LimitedTasks: []client.LimitedTask{{Type: text + "2", Suspended: true, Limits: text, WaitsFor: text}},
+			Schedules:    []client.Schedule{{Name: text, Type: text, When: text, LastJob: text, LastState: "confirmed", Problem: text}},
+			Sources:      []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200), SetAside: 2, SetAsideMessage: text}},
 		},
 	}
 	page := flowPage{Flow: "a", Status: answer[flowStatus]{Value: flowStatus{Status: status}}}

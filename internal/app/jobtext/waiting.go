@@ -95,3 +95,6 @@ func SecondsToEmpty(rates *client.Rates, live *client.Live) float64 {
 	}
 	return rates.SecondsToEmpty
 }
+
+// TaskUnchecked follows the suspension of a task that is not known to exist.
+const TaskUnchecked = "Check the name: the task is not known from a worker or a job."

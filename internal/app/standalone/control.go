@@ -22,6 +22,16 @@ type control struct {
 	mu sync.Mutex
 	// suspend overrides the spec of the flows that it names.
 	suspend map[string]suspension
+	// suspendTasks is spec.suspendTasks of each flow, as it is now.
+	suspendTasks map[string][]string
+}
+
+func newControl(r *run) *control {
+	c := &control{run: r, suspend: map[string]suspension{}, suspendTasks: map[string][]string{}}
+	for _, flow := range r.plan.flows {
+		c.suspendTasks[flow.Name] = flow.Spec.SuspendTasks
+	}
+	return c
 }
 
 // suspension holds spec.suspend and spec.suspendDispatch.
@@ -39,6 +49,7 @@ func (c *control) describe(w http.ResponseWriter, r *http.Request) {
 		flow.Name, flow.Spec.Queue.Type = planned.Name, planned.Spec.Queue.Type
 		flow.Spec.Suspend = cmp.Or(c.suspend[flow.Name].all, planned.Spec.Suspend)
 		flow.Spec.SuspendDispatch = cmp.Or(c.suspend[flow.Name].dispatch, planned.Spec.SuspendDispatch)
+		flow.Spec.SuspendTasks = c.suspendTasks[flow.Name]
 		report, _ := c.run.producers[flow.Name].Report(r.Context())
 		if loss := report.GetLastLoss(); loss != nil {
 			flow.Status.LastLoss = &v1alpha1.LossStatus{RecoverNonce: loss.RecoverNonce, Jobs: loss.Jobs, Message: loss.Message}
@@ -113,5 +124,30 @@ func (c *control) setSuspend(all, dispatch v1alpha1.Switch) http.HandlerFunc {
 			sidecar.SetSuspended(all == v1alpha1.SwitchEnabled)
 		}
 		w.WriteHeader(http.StatusNoContent)
+	}
+}
+
+// setTaskSuspended returns the handler that suspends or resumes a task until the end of the run. It answers
+// with the tasks that were suspended before.
+func (c *control) setTaskSuspended(suspended bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		flow := r.PathValue("flow")
+		sidecar, ok := c.run.producers[flow]
+		if !ok {
+			c.run.listener.unknownFlow(w)
+			return
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		before := c.suspendTasks[flow]
+		names, err := flowstate.SetTaskSuspended(before, r.URL.Query().Get("task"), suspended)
+		if err != nil {
+			problem(w, http.StatusBadRequest, "invalid", "The task cannot be suspended", err.Error())
+			return
+		}
+		c.suspendTasks[flow] = names
+		sidecar.SuspendTasks(names)
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(before) // the caller may be gone
 	}
 }

@@ -118,6 +118,8 @@ func withControl(next http.Handler, c *control) http.Handler {
 	mux.HandleFunc("POST /v1/flows/{flow}/suspend", c.setSuspend(v1alpha1.SwitchEnabled, v1alpha1.SwitchDisabled))
 	mux.HandleFunc("POST /v1/flows/{flow}/suspend-dispatch", c.setSuspend(v1alpha1.SwitchDisabled, v1alpha1.SwitchEnabled))
 	mux.HandleFunc("POST /v1/flows/{flow}/resume", c.setSuspend(v1alpha1.SwitchDisabled, v1alpha1.SwitchDisabled))
+	mux.HandleFunc("POST /v1/flows/{flow}/suspend-task", c.setTaskSuspended(true))
+	mux.HandleFunc("POST /v1/flows/{flow}/resume-task", c.setTaskSuspended(false))
 	return mux
 }
 

@@ -108,7 +108,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	control := &control{run: r, suspend: map[string]suspension{}}
+	control := newControl(r)
 	if r.listener, err = listenForJobs(flows, r.metrics(), control, token, r.data.run("token"), r.data.run(intakeSocket), r.Listen, r.OpenIntake); err != nil {
 		return err
 	}

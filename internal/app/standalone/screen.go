@@ -201,6 +201,9 @@ func clip(text string, width int) string {
 // line is the status of one flow for people.
 func line(s Status) string {
 	text := s.Flow + ": " + label(s)
+	if len(s.SuspendedTasks) > 0 {
+		text += " (suspended: " + textenc.Printable(strings.Join(s.SuspendedTasks, ", ")) + ")"
+	}
 	if s.Counted {
 		text += ", " + counts(s)
 	}

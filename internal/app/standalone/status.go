@@ -35,6 +35,8 @@ type Status struct {
 	Running   int `json:"running"`
 	// BlockedKeys are the ordered keys whose jobs wait behind a dead letter.
 	BlockedKeys int `json:"blockedKeys"`
+	// SuspendedTasks are the tasks of which no job starts.
+	SuspendedTasks []string `json:"suspendedTasks,omitempty"`
 	// PendingCallbacks are outcomes that the callback has not delivered. CallbackFailure says why not.
 	PendingCallbacks int64  `json:"pendingCallbacks"`
 	CallbackFailure  string `json:"callbackFailure,omitempty"`
@@ -106,6 +108,11 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		cursor: stats.Cursor - int64(stats.Occurrences.Stored), onlySchedules: onlySchedules(stats),
 		quiet: stats.DirtyConfirms == 0, behindDeadLetters: behindDeadLetters(stats), loadProgress: stats.LoadProgress,
 	}
+	for _, task := range stats.LimitedTasks {
+		if task.Suspended {
+			s.SuspendedTasks = append(s.SuspendedTasks, task.Name)
+		}
+	}
 	if s.State == runtimeconfig.StateStandby {
 		s.State = stateLoading
 	}
@@ -136,10 +143,14 @@ func onlySchedules(stats endpoint.ProducerStats) bool {
 
 // behindDeadLetters counts the jobs that, if no other is left, start only after a person has acted.
 func behindDeadLetters(stats endpoint.ProducerStats) int {
-	if stats.BatchesLag {
-		return int(stats.Waits[waits.KeyDead])
+	held := stats.Waits[waits.KeyDead]
+	if held > 0 { // with no other job left, only those can be ahead of these
+		held += stats.Waits[waits.Unique] + stats.Waits[waits.TaskValue]
 	}
-	return int(stats.Waits[waits.KeyDead] + stats.Waits[waits.Batch])
+	if !stats.BatchesLag {
+		held += stats.Waits[waits.Batch]
+	}
+	return int(held)
 }
 
 // place gives a problem its field of the status line, or else makes it a notice.
@@ -160,7 +171,7 @@ func (s *Status) place(p flowstate.Problem) {
 }
 
 // done says that nothing is left to do without a person: every job is settled and its callback
-// delivered, or it is a dead letter or waits behind one. Delayed and limited jobs are waited for, but
+// delivered, or it is a dead letter or waits behind one. Delayed, limited and suspended jobs are waited for, but
 // those of spec.schedules are not.
 func (s Status) done() bool {
 	settled := s.quiet && s.Stored == s.behindDeadLetters && s.InFlight == 0

@@ -44,6 +44,16 @@ func TestARunEndsOnlyWhenNoJobCanRunWithoutAPerson(t *testing.T) {
 		"some behind a dead letter, others behind an abandoned handler": {
 			stats: delivery.Stats{BacklogJobs: 3, Jobs: delivery.JobCounts{Blocked: 3}, BlockedKeys: 1, Waits: waits.Counts{waits.KeyDead: 2, waits.KeyBusy: 1}},
 		},
+		"a unique job behind one that waits for a dead letter": {
+			stats: delivery.Stats{BacklogJobs: 2, Waits: waits.Counts{waits.KeyDead: 1, waits.Unique: 1}}, done: true,
+		},
+		"a unique job behind an abandoned handler": {stats: delivery.Stats{BacklogJobs: 1, Waits: waits.Counts{waits.Unique: 1}}},
+		"a suspended task": {
+			stats: delivery.Stats{
+				BacklogJobs: 1, Waits: waits.Counts{waits.TaskSuspended: 1}, LimitedTasks: []delivery.LimitedTask{{Name: "mail", Suspended: true}},
+			},
+			line: "(suspended: mail), 1 waiting",
+		},
 		"callbacks pending": {callbacks: 2, line: "2 callbacks pending"},
 		"cancelled":         {stats: delivery.Stats{Cancelled: 5}, done: true, line: "0 succeeded, 5 cancelled, 0 dead letters"},
 	} {
