@@ -49,6 +49,7 @@ async def right() -> None:
     assert_type(next(send.options(batch="b").map(["ana"], ["Hello"], resume=True)), Receipt | WorkpullingError)
     assert_type(await anext(double.amap(range(3))), int | WorkpullingError)
     assert_type(send.options(unique=True).submit("ana"), JobHandle[Receipt])
+    assert_type(send.options(unique="ana").submit("ana"), JobHandle[Receipt])
     assert_type(send.batch(["ana"], ["Hello"], then=double.prepare(1)).counts(), BatchCounts)
     assert_type(await (await double.abatch(range(3), name="a")).counts(), BatchCounts)
     assert_type(double.options(timeout=5).batch(range(3), resume="a").id, str)
@@ -61,7 +62,14 @@ def without_type_arguments(client: Client) -> tuple[JobHandle, Results]:
     return client.submit(1), client.map([1])
 
 
+@app.task(concurrency=1, per="to", rate="2/s", on_failure=send)
+def limited(to: str) -> int:
+    return len(to)
+
+
 async def wrong() -> None:
+    limited.submit(1)  # type: ignore[arg-type]
+    app.task(rate=2)  # type: ignore[call-overload]
     send(1)  # type: ignore[arg-type]
     send.submit()  # type: ignore[call-arg]
     send.submit(1)  # type: ignore[arg-type]

@@ -29,6 +29,7 @@ import { type LimitOptions, limitsOf } from "./limits.js";
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import { quoteTable, type TransactionOptions } from "./outbox.js";
+import { checkFailureSchema, declarationOf } from "./task-table.js";
 import { encodeInput, NO_INPUT, type Received } from "./values.js";
 import { HttpWorker, type LifecycleOptions, type Route, type Worker } from "./worker.js";
 
@@ -40,7 +41,22 @@ export interface AppOptions extends ClientOptions, LifecycleOptions {
 export interface TaskOptions<Input = unknown> extends LimitOptions {
   /** Checks the input, and can restore values that JSON lacks. It runs in the submitter and in the worker. */
   schema?: StandardSchema<Input>;
+  /** The most jobs that run at once in the whole flow, or for each value of per. */
+  concurrency?: number;
+  /** A member of the input. It cannot be optional, because the flow does not know the function's defaults. */
+  per?: NoInfer<RequiredMember<Input>>;
+  /** Spaces the starts of all the task's jobs evenly, such as "2/s", "100/m", "1000/h" or "5/d". */
+  rate?: string;
+  /**
+   * Another task of this App. It gets a job with the same input for each that becomes a dead letter, also by a timeout
+   * or a crash. There, currentJob().failure has the dead letter's id and reason.
+   */
+  onFailure?: NoInfer<((input: Input) => unknown) | (() => unknown)> & Pick<Task, "job">;
 }
+
+type RequiredMember<Input> = [Input] extends [readonly unknown[] | string | number | boolean]
+  ? never
+  : { [Name in keyof Input & string]: undefined extends Input[Name] ? never : Name }[keyof Input & string];
 
 type SetByTask = "contentType" | "type";
 type TaskSubmitOptions = Omit<TransactionOptions, SetByTask>;
@@ -100,6 +116,8 @@ export interface TaskParts {
   app: App;
   type: string;
   encode: (input: unknown) => Promise<Content>;
+  schema?: StandardSchema;
+  hasOptions?: boolean;
 }
 
 /** The tasks of one flow. It submits them, and is the worker that runs them. */
@@ -127,9 +145,21 @@ export class App implements Worker {
     this.client = new Client(flow, clientOptions);
     this.#flow = flowOf(flow, clientOptions);
     this.#outboxTable = quoteTable(options.outbox);
-    this.#worker = new HttpWorker((job) => this.#route(job), options);
+    this.#worker = new HttpWorker(
+      (job) => this.#route(job),
+      options,
+      () => ({
+        tasks: Array.from(this.#routes, ([name, { declaration }]) => ({ name, ...declaration })),
+        others: false,
+      }),
+    );
     this.listener = this.#worker.listener;
-    Object.defineProperty(this, "answer", { value: this.#worker.answer.bind(this.#worker) }); // for workpulling/testing
+    // These are for workpulling/testing.
+    Object.defineProperties(this, {
+      answer: { value: this.#worker.answer.bind(this.#worker) },
+      prepare: { value: () => this.#prepare() },
+      announcer: { value: this.#worker.announcer },
+    });
   }
 
   async run(port?: number): Promise<void> {
@@ -139,9 +169,14 @@ export class App implements Worker {
   }
 
   async start(): Promise<void> {
+    await this.#prepare();
+    return this.#worker.start();
+  }
+
+  async #prepare(): Promise<void> {
     if (!this.#started) this.#refuseReplacedTask();
     this.#started = true;
-    return this.#worker.start();
+    return this.#worker.prepare();
   }
 
   /** A worker starts before any file is saved, so a task that was replaced by then shares its name with another. */
@@ -168,8 +203,17 @@ export class App implements Worker {
     handler: (input: Input) => Returned,
     options: TaskOptions<Input> = {},
   ): Task<Input, Returned> {
-    checkOptions("task", options, ["attempts", "timeout", "backoff", "schema"]);
-    const { schema } = options;
+    checkOptions("task", options, [
+      "attempts",
+      "timeout",
+      "backoff",
+      "schema",
+      "concurrency",
+      "per",
+      "rate",
+      "onFailure",
+    ]);
+    const { schema, per } = options;
     if (!isPrintable(name) || name === DEFAULT_TYPE) {
       throw new TypeError(
         `the name of a task must be a printable string without spaces around it, other than ${DEFAULT_TYPE}`,
@@ -186,13 +230,27 @@ export class App implements Worker {
     }
     this.#routes.set(name, {
       limits: limitsOf(name, options),
+      declaration: { ...declarationOf(name, options), onFailure: this.#failureTaskOf(name, options) },
       typed: true,
       process: async (content, job) => {
         const given = job.headers["content-type"] === NO_INPUT.contentType ? undefined : content;
         return handler(await decodePayload(given, { schema, as: "json" }));
       },
     });
-    return this.#bind(handler, { app: this, type: name, encode: (input) => encodeInput(name, input, schema) }, {});
+    this.#worker.announcer.isDue = true;
+    const encode: TaskParts["encode"] = (input) => encodeInput(name, input, schema, per);
+    return this.#bind(handler, { app: this, type: name, encode, schema }, {});
+  }
+
+  #failureTaskOf<Input>(name: string, { onFailure, schema }: TaskOptions<Input>): string | undefined {
+    if (onFailure === undefined) return undefined;
+    const parts = (Object(onFailure) as { [TASK]?: TaskParts })[TASK];
+    if (parts?.app !== this || parts.type === name) {
+      throw new TypeError(`the onFailure of task ${name} must be another task of the same App, as its task returns it`);
+    }
+    if (parts.hasOptions) throw new TypeError(`a failure job takes no options; pass ${parts.type} without them`);
+    checkFailureSchema(name, schema, parts.schema);
+    return parts.type;
   }
 
   #bind<Input, Returned>(
@@ -219,7 +277,7 @@ export class App implements Worker {
       results: (batchId = currentBatch(), options = {}) => this.#results(batchId, signalOf("results", options)),
       options: (options) => {
         checkOptions("options", options, TASK_OPTIONS);
-        return this.#bind(handler, parts, merge(options));
+        return this.#bind(handler, { ...parts, hasOptions: true }, merge(options));
       },
       job: (id) => new JobHandle(id, this.#flow),
     };

@@ -64,6 +64,7 @@ export const CLIENT_OPTIONS = [
 export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "unique", ...JOB_OPTIONS] as const;
 const NOT_WITH_UNIQUE = ["id", "replace", "batch", "expires", "notBefore"] as const;
 
+const MAX_UNIQUE_NAME_BYTES = 256;
 const OUTBOX_WARNING_SECONDS = 10;
 
 const isUnknownJob = (error: unknown): error is NotFound => error instanceof NotFound && error.problem === "not-found";
@@ -190,6 +191,15 @@ function checkText(name: string, text: string): void {
   throw new InvalidRequest(`the ${name} ${JSON.stringify(text)} must be a printable string without spaces around it`);
 }
 
+function uniqueHeader(unique: boolean | string): string {
+  if (typeof unique === "boolean") return "true";
+  checkText("unique name", unique);
+  if (Buffer.byteLength(unique) > MAX_UNIQUE_NAME_BYTES) {
+    throw new InvalidRequest(`the unique name has more than ${MAX_UNIQUE_NAME_BYTES} bytes; shorten or hash it`);
+  }
+  return `name=${encodeURIComponent(unique)}`;
+}
+
 /** Submits one job. */
 export async function submit<Result>(
   flow: Flow,
@@ -199,7 +209,7 @@ export async function submit<Result>(
 ): Promise<JobHandle<Result>> {
   const { batch, timeout } = given;
   if (type !== undefined) checkText("type", type);
-  const conflict = given.unique && NOT_WITH_UNIQUE.find((name) => isGiven(given[name]));
+  const conflict = isGiven(given.unique) && NOT_WITH_UNIQUE.find((name) => isGiven(given[name]));
   if (conflict) throw new TypeError(`unique cannot be combined with ${conflict}; leave out one of them`);
   if (batch === "") throw new InvalidRequest("the name of a batch must not be empty"); // the job would join none
   const { id } = await store(flow, content, given, { id: given.id, type, deadline: deadlineOf(timeout) });
@@ -246,7 +256,7 @@ async function store(
   headers["idempotency-key"] = Buffer.from(id).toString("latin1"); // Node.js writes one byte for each character
   headers["content-type"] = options.contentType ?? contentType;
   if (batch !== undefined) headers["workpulling-batch"] = encodeURIComponent(batch);
-  if (unique) headers["workpulling-unique"] = "true";
+  if (isGiven(unique)) headers["workpulling-unique"] = uniqueHeader(unique);
   if (type !== undefined) headers["workpulling-type"] = encodeURIComponent(type);
   const request = { method: "POST", path: "jobs", headers, body, options };
   const sending = { jobId: id, signal, deadline, abortAt: deadline };

@@ -6,7 +6,7 @@ import http from "node:http";
 import https from "node:https";
 import { resolve } from "node:path";
 import { urlToHttpOptions } from "node:url";
-import type { Content } from "./codec.js";
+import { type Content, JSON_TYPE } from "./codec.js";
 import { asError, ConfigurationError, InvalidRequest } from "./errors.js";
 
 /** The options that say where a flow is. */
@@ -71,6 +71,7 @@ export const podFiles = {
   ca: "/etc/workpulling/ca/ca.crt",
   namespace: "/var/run/secrets/kubernetes.io/serviceaccount/namespace",
   socket: "/var/run/workpulling/intake.sock",
+  workerSocket: "/var/run/workpulling/drain.sock",
 };
 const RUN_DATA = "workpulling-data";
 const MAX_SOCKET_PATH = 100;
@@ -239,6 +240,13 @@ export function askSidecar(
   // Libraries replace fetch and http.request to proxy, record or trace requests, and the URL holds a secret.
   const request = new http.ClientRequest({ ...urlToHttpOptions(new URL(url)), method, agent: agents.long.http });
   return exchange(request, body, signal);
+}
+
+/** Sends JSON to a Unix socket of the sidecar, on a connection of its own. */
+export function putToSocket(socketPath: string, path: string, json: string, seconds: number): Promise<Response> {
+  const headers = { "content-type": JSON_TYPE };
+  const request = new http.ClientRequest({ socketPath, path, method: "PUT", headers, agent: agents.fresh.http });
+  return exchange(request, json, AbortSignal.timeout(1000 * seconds));
 }
 
 /** Unlike destroy and the option signal, it also ends a request that has no connection yet. */

@@ -32,7 +32,10 @@ export class Delay extends Error {
 }
 
 /** Its message is ASCII and quotes no payload, so the flow's status and logs may show it. */
-export class UnknownTask extends Delay {}
+export class PublicDelay extends Delay {}
+
+/** The worker lacks the job's task. */
+export class UnknownTask extends PublicDelay {}
 
 /** The job was cancelled, or this attempt no longer holds it. Let it pass, because returning confirms the job. */
 export class Cancelled extends Error {
@@ -135,7 +138,7 @@ const byStatus = new Map([
 ]);
 export const retriedStatuses = new Set([408, 429, 500, 502, 503, 504]);
 // The SDK sends only names that a producer of its own release knows.
-const UNKNOWN_NAME = /option workpulling-\S+ is unknown|parameter "\S+" is not one of/;
+const UNKNOWN_NAME = /option workpulling-\S+ is unknown|parameter "\S+" is not one of|Unique must be true or false$/;
 
 /** Returns the error for an answer. problem is its JSON, which a proxy's answer may lack. */
 export function errorOf(status: number, problem: unknown, jobId?: string): WorkpullingError {

@@ -68,11 +68,12 @@ export interface SubmitOptions extends JobOptions {
   /** The seconds after which the call throws Unavailable. The job may be stored even then. */
   timeout?: number;
   /**
-   * Equal calls share a job until a worker has it, so a run starts after every call. Add a delay to merge bursts.
+   * A name, or true to make one of the key and the payload. Jobs of one name and task never overlap, and a call while
+   * one waits gives that job its payload. So a run starts after every call. Add a delay to merge bursts.
    *
    * It cannot be combined with id, replace, batch, expires or notBefore.
    */
-  unique?: boolean;
+  unique?: boolean | string;
 }
 
 /** The intake's answer to a submission. */

@@ -25,7 +25,7 @@ export {
   WorkpullingError,
 } from "./errors.js";
 export type { CallOptions, JobOptions, SubmitOptions, WaitOptions } from "./flow.js";
-export type { Job } from "./job.js";
+export type { Failure, Job } from "./job.js";
 export type { JobCounts, JobFilter } from "./listing.js";
 export type { MapOptions, Results } from "./map.js";
 export type { Transaction } from "./outbox.js";

@@ -12,6 +12,12 @@ import { checkOptions } from "./options.js";
 /** The type of a job whose submitter gave it none. */
 export const DEFAULT_TYPE = "dev.workpulling.job";
 
+/** The dead letter for which the job of a failure task runs. */
+export interface Failure {
+  readonly id: string;
+  readonly reason: string;
+}
+
 /** What a handler knows about its job. */
 export interface Job {
   /** The same in every attempt. */
@@ -25,6 +31,8 @@ export interface Job {
   readonly flow: string | undefined;
   /** The name of the job's task, or the type of its event. Other jobs have dev.workpulling.job. */
   readonly type: string;
+  /** The dead letter, if the job was stored for another task's onFailure. */
+  readonly failure?: Failure;
   /** The headers of the request, in lower case. */
   readonly headers: Readonly<Partial<Record<string, string>>>;
   /** The value that was saved last, in this or an earlier attempt. */
@@ -130,6 +138,11 @@ export class Attempt implements Job {
 
   get type(): string {
     return unescape(this.headers["ce-type"] ?? DEFAULT_TYPE);
+  }
+
+  get failure(): Failure | undefined {
+    const { "ce-workpullingfailed": id, "ce-workpullingreason": reason = "" } = this.headers;
+    return id ? { id: unescape(id), reason: unescape(reason) } : undefined;
   }
 
   get cancelled(): boolean {

@@ -1,11 +1,12 @@
 // Answers a client's requests from memory, in place of one flow's intake. It runs no job, and has no timers.
 
 import { FINAL_STEP_PREFIX } from "./batch.js";
-import { type Content, encode } from "./codec.js";
+import { type Content, decodeResult, encode } from "./codec.js";
 import type { Request, Response } from "./connection.js";
-import { DEFAULT_TYPE } from "./job.js";
+import { DEFAULT_TYPE, type Failure } from "./job.js";
 import type { Page } from "./map.js";
 import type { JobStatus } from "./status.js";
+import { canonical } from "./turns.js";
 
 type Submission = Content & Pick<Request, "options"> & { id: string; type: string; headers: Headers };
 type Headers = Partial<Record<string, string>>;
@@ -22,6 +23,7 @@ export interface StoredJob extends Submission {
   };
   /** error says why the result of a confirmed job is omitted. */
   result?: Content & { error?: Error };
+  uniqueName?: string;
   /** Is set while a handler has the job. */
   cancelAttempt?: () => void;
   /** The name of the batch whose member the job is. */
@@ -43,6 +45,8 @@ interface Receipt {
   problem?: object;
 }
 
+const FAILURE_PREFIX = "||failure|";
+
 let sequences = 0;
 
 const json = (value: object, status = 200): Response => ({ ...encode(value), status, retryAfter: 0 });
@@ -50,6 +54,11 @@ const problem = (status: number, type: string, detail: string): Response => json
 const decoded = (header?: string): string | undefined => header && decodeURIComponent(header);
 const hasStart = ({ headers }: Submission): boolean =>
   "workpulling-delay" in headers || "workpulling-not-before" in headers;
+
+export const failureHeaders = ({ id, reason }: Failure): Headers => ({
+  "ce-workpullingfailed": encodeURIComponent(id),
+  "ce-workpullingreason": encodeURIComponent(reason.toWellFormed()),
+});
 
 function submissionOf(event: CloudEvent): Omit<Submission, "headers"> {
   const body = Buffer.from(event.data_base64, "base64");
@@ -63,14 +72,10 @@ function isRepeat(a: Submission, b: Submission): boolean {
 
 const ALIAS_OF_STATE: Partial<Record<string, string>> = { confirmed: "succeeded", "dead-lettered": "failed" };
 
-/** Reports whether the job can stand for a unique submission: it is an equal one, and no handler has had it. */
-function canShare(job: StoredJob, submission: Submission): boolean {
-  const { state, phase, history } = job.status;
-  const waits = state === "stored" && phase !== "running" && !history;
-  const sameOptions = ["workpulling-unique", "workpulling-delay"].every(
-    (name) => job.headers[name] === submission.headers[name],
-  );
-  return waits && sameOptions && isRepeat(job, submission);
+/** Is undefined unless the job is unique. */
+function uniqueNameOf(job: Submission): string | undefined {
+  const { "workpulling-unique": name, "workpulling-key": key } = job.headers;
+  return name && canonical(name === "true" ? [job.type, key, decodeResult(job)] : [job.type, name]);
 }
 
 const isHeldFinalStep = ({ members, status }: StoredJob): boolean =>
@@ -90,7 +95,7 @@ export function surplusOf(job: StoredJob): number {
 
 export const isBlocked = (job: StoredJob): boolean => blockersOf(job).length > 0 || surplusOf(job) > 0;
 
-function cancel(job: StoredJob): void {
+export function cancel(job: StoredJob): void {
   if (job.cancelAttempt) job.cancelAttempt();
   else if (job.status.state === "stored") job.status = { ...job.status, state: "cancelled", phase: undefined };
 }
@@ -138,6 +143,28 @@ export class MemoryIntake {
     return json({ ...job.status, worker: job.cancelAttempt && "test" });
   }
 
+  /** Reports whether a newer job of the same unique name has not ended. */
+  isSuperseded(job: StoredJob): boolean {
+    return this.#unfinishedNamesakes(job.uniqueName).some((other) => other.status.sequence > job.status.sequence);
+  }
+
+  /** Returns the new job's id, or undefined if the dead letter is a failure job itself. */
+  storeFailureJob(failed: StoredJob, type: string): string | undefined {
+    const { id, body, contentType, status } = failed;
+    if (id.startsWith(FAILURE_PREFIX)) return undefined;
+    const headers = {
+      ...failureHeaders({ id, reason: status.reason ?? "" }),
+      "workpulling-key": failed.headers["workpulling-key"],
+    };
+    const options = { key: status.key };
+    return this.#add({ id: `${FAILURE_PREFIX}${++sequences}`, type, body, contentType, headers, options }).id;
+  }
+
+  #unfinishedNamesakes(name?: string): StoredJob[] {
+    if (name === undefined) return [];
+    return [...this.#jobs.values()].filter((job) => job.status.state === "stored" && job.uniqueName === name);
+  }
+
   #submit({ headers = {}, body = Buffer.alloc(0), options }: Request): Response {
     const { "idempotency-key": key, "content-type": contentType = "" } = headers;
     if (key === undefined) {
@@ -165,10 +192,24 @@ export class MemoryIntake {
     return this.#store({ ...submission, headers: { ...headers, ...ofStep } });
   }
 
+  /** Gives a unique job that waits the arguments of a later call. */
+  #merge(submission: Submission, waiting: StoredJob): Receipt {
+    const { id, status } = waiting;
+    if (status.history) {
+      cancel(waiting); // its replacement starts without its attempts and checkpoint
+      this.#add({ ...submission, id });
+    } else {
+      const phase = hasStart(submission) ? status.phase : "runnable";
+      const key = decoded(submission.headers["workpulling-key"]);
+      Object.assign(waiting, submission, { id, status: { ...status, phase, key } });
+    }
+    return { id, status: 200, new: false, state: "stored" };
+  }
+
   #store(submission: Submission): Receipt {
     const { id, headers } = submission;
-    const shared = headers["workpulling-unique"] && [...this.#jobs.values()].find((job) => canShare(job, submission));
-    if (shared) return { id: shared.id, status: 200, new: false, state: "stored" };
+    const waiting = this.#unfinishedNamesakes(uniqueNameOf(submission)).find((job) => job.status.phase !== "running");
+    if (waiting) return this.#merge(submission, waiting);
     const earlier = this.#jobs.get(id);
     const batch = decoded(headers["workpulling-batch"]);
     const isMember = batch !== undefined && earlier?.batch === batch;
@@ -217,7 +258,7 @@ export class MemoryIntake {
       sequence: ++sequences,
       storedAt: new Date(),
     } as const;
-    const job: StoredJob = { ...submission, status, batch };
+    const job: StoredJob = { ...submission, status, batch, uniqueName: uniqueNameOf(submission) };
     if (after) job.members = () => this.#jobsOf(this.#createBatch(after).ids);
     this.#jobs.delete(id); // a replacement is listed last
     this.#jobs.set(id, job);

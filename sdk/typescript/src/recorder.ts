@@ -8,16 +8,33 @@ import { inStartup } from "./context.js";
 import { ConfigurationError, NotFinished, UnknownTask } from "./errors.js";
 import { summaryOf } from "./failure.js";
 import { Attempt, type Job } from "./job.js";
-import { blockersOf, isBlocked, MemoryIntake, type StoredJob, surplusOf } from "./memory-intake.js";
+import {
+  blockersOf,
+  cancel,
+  failureHeaders,
+  isBlocked,
+  MemoryIntake,
+  type StoredJob,
+  surplusOf,
+} from "./memory-intake.js";
+import { type Declaration, LIMITED } from "./task-table.js";
 import type { CapturedJob, CaptureOptions, CapturedOutcome, Progress, RunOptions } from "./testing-types.js";
+import { canonical, Turn, Turns } from "./turns.js";
+import { memberOf } from "./values.js";
 import type { HttpWorker } from "./worker.js";
 
 /** What every App and worker has, although its public type hides it. */
-export type Runner = Pick<HttpWorker, "start" | "answer">;
+export type Runner = Pick<HttpWorker, "prepare" | "answer" | "announcer">;
 
 const MAX_CHECKPOINT_BYTES = 64 << 10;
 const MAX_CHAIN = 1000;
-const DELIVERED_HEADERS = ["traceparent", "tracestate", "workpulling-priority"];
+const DELIVERED_HEADERS = [
+  "traceparent",
+  "tracestate",
+  "workpulling-priority",
+  "ce-workpullingfailed",
+  "ce-workpullingreason",
+];
 
 // A captured job is not retried by itself, so one failure makes it a dead letter.
 const STATES = {
@@ -43,6 +60,12 @@ function runningAttempt(): RecordedAttempt | undefined {
   return attempt?.answered ? undefined : attempt;
 }
 
+const hasFailed = ({ state, error }: CapturedOutcome): boolean =>
+  STATES[state] === "dead-lettered" || error instanceof UnknownTask;
+
+const declarationIn = (worker: Runner, type: string): Declaration =>
+  worker.announcer.table().tasks.find(({ name }) => name === type) ?? {};
+
 /** Records its reports instead of sending them. */
 export class RecordedAttempt extends Attempt {
   readonly reports: Progress[] = [];
@@ -53,6 +76,7 @@ export class RecordedAttempt extends Attempt {
   depth = 1;
   answered = false;
   protected override reportIntervalMs = 0;
+  #turn?: Turn;
 
   constructor(
     readonly recorder: Recorder,
@@ -62,6 +86,8 @@ export class RecordedAttempt extends Attempt {
   ) {
     super({
       ...headers,
+      ...(options.failure && failureHeaders(options.failure)),
+      [LIMITED]: "true",
       "content-type": content.contentType,
       "ce-workpullingmessageid": encodeURIComponent(options.id),
       "ce-workpullingattempt": String(options.attempt ?? 1),
@@ -80,8 +106,26 @@ export class RecordedAttempt extends Attempt {
     return attempts.run(this, work);
   }
 
-  async run(worker: Runner): Promise<[CapturedOutcome, Content]> {
-    const answer = await this.record(() => worker.answer(this.content, this));
+  /** Returns the job's turn under its limits, or throws if that would never come. */
+  turnAt(worker: Runner, uniqueName?: string): Turn {
+    const { concurrency, per } = declarationIn(worker, this.type);
+    const value = per === undefined ? null : memberOf(decodeResult(this.content), per);
+    const limits = new Map<string, number>();
+    if (concurrency) limits.set(canonical([this.flow, this.type, value]), concurrency);
+    if (uniqueName) limits.set(canonical([this.flow, uniqueName]), 1);
+    this.#turn = new Turn(limits);
+
+    const callers: Turn[] = [];
+    for (let caller = this.caller; caller; caller = caller.caller) {
+      if (caller.#turn && !caller.answered) callers.push(caller.#turn);
+    }
+    if (!this.#turn.isHeldBy(callers)) return this.#turn;
+    const message = `the job ${this.id} cannot start before the job that waits for it ends; remove that wait`;
+    throw new NotFinished(message, { problem: "not-finished", jobId: this.id });
+  }
+
+  async run(worker: Runner, turn = this.turnAt(worker)): Promise<[CapturedOutcome, Content]> {
+    const answer = await this.recorder.turns.take(turn, () => this.record(() => worker.answer(this.content, this)));
     await this.reported();
     this.answered = true;
     const { status, error } = answer;
@@ -107,16 +151,18 @@ export class RecordedAttempt extends Attempt {
 class RecordedJob implements CapturedJob {
   readonly id: string;
   readonly type: string;
-  readonly payload: unknown;
-  readonly options: CapturedJob["options"];
+  // Inspection and comparisons see only own properties, so these are no getters.
+  payload: unknown;
+  options: CapturedJob["options"] = {};
   outcome: CapturedOutcome | undefined;
 
   readonly #recorder: Recorder;
   readonly #stored: StoredJob;
-  readonly #depth = (runningAttempt()?.depth ?? 0) + 1;
+  #depth = (runningAttempt()?.depth ?? 0) + 1;
   #nextAttempt = 1;
   #attempt?: RecordedAttempt;
   #running?: Promise<CapturedOutcome>;
+  #failureJob?: RecordedJob;
 
   constructor(
     recorder: Recorder,
@@ -125,10 +171,21 @@ class RecordedJob implements CapturedJob {
   ) {
     this.id = stored.id;
     this.type = stored.type;
-    this.payload = decodeResult(stored);
-    this.options = Object.fromEntries(Object.entries(stored.options ?? {}).filter(([, value]) => value !== undefined));
     this.#recorder = recorder;
     this.#stored = stored;
+    this.readArguments();
+  }
+
+  /** A later call can change those of a unique job. */
+  readArguments(): void {
+    const { options = {} } = this.#stored;
+    this.payload = decodeResult(this.#stored);
+    this.options = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+  }
+
+  /** Has the job that the last attempt has caused by failing, if there is one. */
+  get failureJobs(): RecordedJob[] {
+    return this.#failureJob ? [this.#failureJob] : [];
   }
 
   get runnable(): boolean {
@@ -142,7 +199,7 @@ class RecordedJob implements CapturedJob {
 
   async run(): Promise<CapturedOutcome> {
     const outcome = await this.attempt();
-    await this.#recorder.runEagerly([...this.children, ...this.unstartedFinalStep], false);
+    await this.#recorder.runEagerly([...this.failureJobs, ...this.children, ...this.unstartedFinalStep], false);
     return outcome;
   }
 
@@ -214,13 +271,18 @@ class RecordedJob implements CapturedJob {
     if (this.outcome) headers.push(["ce-workpullingredelivered", "true"]);
     if (stored.members) headers.push(["ce-workpullingafter", stored.headers["workpulling-after"]]);
     const attempt = new RecordedAttempt(this.#recorder, stored, options, Object.fromEntries(headers));
+    const turn = attempt.turnAt(worker, stored.uniqueName);
+    // The test retries, so the failure was not final.
+    for (const job of this.failureJobs) if (job.runnable) cancel(job.#stored);
     attempt.depth = this.#depth;
     this.#attempt = attempt;
     stored.status = { ...status, state: "stored", phase: "running" };
     stored.cancelAttempt = () => attempt.notifyCancelled();
 
-    const [outcome, answer] = await attempt.run(worker);
-    const state = STATES[outcome.state];
+    const [outcome, answer] = await attempt.run(worker, turn);
+    const intake = this.#recorder.intakeOf(this.flow);
+    const isSuperseded = ["failed", "delayed"].includes(outcome.state) && intake.isSuperseded(stored);
+    const state = isSuperseded ? "cancelled" : STATES[outcome.state];
     const failure = state === "dead-lettered" ? outcome.error : undefined;
     if (state !== "stored") this.#nextAttempt++;
     this.outcome = outcome;
@@ -236,6 +298,10 @@ class RecordedJob implements CapturedJob {
       history: [...(status.history ?? []), { outcome: outcome.state }],
       progress: outcome.progress.at(-1),
     };
+    const { onFailure } = declarationIn(worker, type);
+    const failureId = failure && onFailure && intake.storeFailureJob(stored, onFailure);
+    [this.#failureJob] = this.#recorder.find(this.flow, failureId ? [failureId] : []);
+    if (this.#failureJob) this.#failureJob.#depth = this.#depth + 1;
     return outcome;
   }
 }
@@ -243,6 +309,7 @@ class RecordedJob implements CapturedJob {
 /** Stands in for all flows. */
 export class Recorder implements StandIn {
   readonly submitted: RecordedJob[] = [];
+  readonly turns = new Turns();
   readonly #intakes = new Map<string, MemoryIntake>();
   readonly #jobs = new Map<string, RecordedJob>(); // by flow and id
 
@@ -253,14 +320,13 @@ export class Recorder implements StandIn {
   ) {}
 
   send(flow: string, request: Request): Promise<Response> {
-    const intake =
-      this.#intakes.get(flow) ??
-      new MemoryIntake(
-        (stored) => this.#add(new RecordedJob(this, flow, stored)),
-        async ({ id }) => this.#jobs.get(`${flow}/${id}`)?.finish(),
-      );
-    this.#intakes.set(flow, intake);
-    return intake.send(request);
+    return this.intakeOf(flow).send(request);
+  }
+
+  intakeOf(flow: string): MemoryIntake {
+    const onStored = (stored: StoredJob): void => this.#add(new RecordedJob(this, flow, stored));
+    const finish = async ({ id }: StoredJob): Promise<void> => this.#jobs.get(`${flow}/${id}`)?.finish();
+    return this.#intakes.getOrInsertComputed(flow, () => new MemoryIntake(onStored, finish));
   }
 
   #add(job: RecordedJob): void {
@@ -274,7 +340,9 @@ export class Recorder implements StandIn {
   }
 
   afterSubmit(flow: string, ids: string[]): Promise<void> {
-    return this.runEagerly(this.find(flow, ids).filter((job) => !job.outcome));
+    const unstarted = this.find(flow, ids).filter((job) => !job.outcome);
+    for (const job of unstarted) job.readArguments();
+    return this.runEagerly(unstarted);
   }
 
   /** Does nothing inside a job, because the caller of that job runs its children once it has ended. */
@@ -288,10 +356,13 @@ export class Recorder implements StandIn {
     const queue = new Set(jobs);
     for (const job of queue) {
       if (job.runnable) {
-        const outcome = await job.attempt();
-        const hasFailed = STATES[outcome.state] === "dead-lettered" || outcome.error instanceof UnknownTask;
-        if (throwErrors && outcome.error && hasFailed) throw outcome.error;
-        outcomes.push(outcome);
+        const ended = [await job.attempt()];
+        // The failure task runs before its cause is thrown.
+        for (const failureJob of job.failureJobs) ended.push(await failureJob.attempt());
+        const error = ended.find(hasFailed)?.error;
+        if (throwErrors && error) throw error;
+        outcomes.push(...ended);
+        for (const child of job.failureJobs.flatMap(({ children }) => children)) queue.add(child);
         for (const step of job.unstartedFinalStep) queue.add(step);
       } else {
         queue.delete(job); // a final step gets another turn after a member that was replaced

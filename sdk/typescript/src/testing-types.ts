@@ -1,5 +1,6 @@
 // The public types that the test helpers and their recorder share.
 
+import type { Failure } from "./job.js";
 import type { MapOptions } from "./map.js";
 import type { TransactionOptions } from "./outbox.js";
 
@@ -38,6 +39,8 @@ export interface RunOptions {
   checkpoint?: unknown;
   cancelled?: boolean;
   draining?: boolean;
+  /** The dead letter, for the job of a failure task. */
+  failure?: Failure;
 }
 
 /** A job that was recorded instead of sent. */

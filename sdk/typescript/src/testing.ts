@@ -62,12 +62,13 @@ export async function runJob<Input = unknown>(
     "checkpoint",
     "cancelled",
     "draining",
+    "failure",
   ]);
   const task = (target as { [TASK]?: TaskParts })[TASK];
   const worker = task?.app ?? target;
   if (!("answer" in worker)) throw new TypeError("pass an App, a task, or what worker or batchedWorker has returned");
   const content = task ? await task.encode(payload) : encode(payload);
-  const runner = worker as Runner;
+  const runner = worker as Worker & Runner;
   const appFlow = "flow" in worker ? String(worker.flow) : undefined;
   const recorder =
     openRecorders.at(-1) ?? new Recorder(new Map(appFlow ? [[appFlow, runner]] : []), { keepAddresses: true });
@@ -77,7 +78,7 @@ export async function runJob<Input = unknown>(
     type: task?.type ?? options.type ?? DEFAULT_TYPE,
     flow: options.flow ?? appFlow ?? "test",
   });
-  await attempt.record(() => runner.start());
+  await attempt.record(() => runner.prepare());
   const [outcome] = await attempt.run(runner);
   await recorder.runEagerly(attempt.submitted);
   return outcome;

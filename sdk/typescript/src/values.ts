@@ -52,6 +52,7 @@ function pathTo(parent: unknown, path: string, key: string): string {
 }
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
+export const memberOf = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
 const prototypeOf = (value: object): object | null => Object.getPrototypeOf(value) as object | null;
 
 /** Also recognizes the objects of another realm, such as a Jest test. */
@@ -95,14 +96,22 @@ function restorable(this: Record<string, unknown>, key: string, value: unknown):
 }
 
 /** Returns the payload from which a task's handler receives an equal input, or throws InvalidRequest. */
-export async function encodeInput(task: string, input: unknown, schema?: StandardSchema): Promise<Content> {
+export async function encodeInput(
+  task: string,
+  input: unknown,
+  schema?: StandardSchema,
+  per?: string,
+): Promise<Content> {
   try {
-    const json =
-      input === undefined ? undefined : ((JSON.stringify(input, restorable) as string | undefined) ?? "null");
+    let json = input === undefined ? undefined : ((JSON.stringify(input, restorable) as string | undefined) ?? "null");
     let arrived: unknown = json && JSON.parse(json);
     if (schema) arrived = await validate(schema, arrived);
     const change = input === undefined ? undefined : findChange(input, arrived, "input");
     if (change) throw new Error(`${change}; pass plain JSON, or give the task a schema that restores the value`);
+    // The producer knows no defaults, and would count an input that leaves this one out apart from one that has it.
+    const lacksDefault =
+      per !== undefined && memberOf(input, per) === undefined && memberOf(arrived, per) !== undefined;
+    if (lacksDefault) json = JSON.stringify({ ...(input as object), [per]: memberOf(arrived, per) }, restorable);
     return json ? { body: Buffer.from(json), contentType: JSON_TYPE } : NO_INPUT;
   } catch (error) {
     throw new InvalidRequest(`task ${task}: ${asError(error).message}`);

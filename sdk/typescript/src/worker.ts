@@ -6,12 +6,13 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import { types } from "node:util";
 import { type Content, decodePayload, type DecodingOptions, encode, plain, TEXT_TYPE } from "./codec.js";
 import { keepOutput, type Scope, tagConsole, withScope } from "./context.js";
-import { asError, isDelay, isError, responseStatusOf, ResultUnavailable, UnknownTask } from "./errors.js";
+import { asError, isDelay, isError, PublicDelay, responseStatusOf, ResultUnavailable } from "./errors.js";
 import { reportOf, summaryOf } from "./failure.js";
 import { Attempt, type Job, optional } from "./job.js";
 import { withLibraryScopes } from "./libraries.js";
 import { type Limits, LimitSender } from "./limits.js";
 import { checkOptions } from "./options.js";
+import { Announcer, type Declaration, LIMITED, needsProducer, type TaskTable } from "./task-table.js";
 import { findUnwritable, isUnfinished, whole } from "./values.js";
 
 export interface StartupOptions {
@@ -35,7 +36,7 @@ export interface Worker {
    * The process exits within two seconds of its return.
    */
   run(port?: number): Promise<void>;
-  /** Runs startup, once. */
+  /** Runs startup, once, and announces the tasks to the sidecar. */
   start(): Promise<void>;
   /** Serves one job, as a route of Express or a listener of node:http. */
   readonly listener: (request: IncomingMessage, response: ServerResponse) => void;
@@ -45,6 +46,7 @@ export interface Worker {
 export interface Route {
   process: (content: Content, job: Attempt) => unknown;
   limits?: Limits;
+  declaration?: Declaration;
   /** A client relies on the type of the result, so one that would contradict it is omitted. */
   typed?: boolean;
 }
@@ -80,6 +82,7 @@ function textAnswer(status: number, text = ""): Answer {
 }
 
 export class HttpWorker implements Worker {
+  readonly announcer: Announcer;
   readonly #routeOf: (job: Job) => Route;
   readonly #options: LifecycleOptions;
   readonly #limitSender = new LimitSender();
@@ -89,7 +92,12 @@ export class HttpWorker implements Worker {
   #started = false;
 
   /** What routeOf throws is the outcome of the job. */
-  constructor(routeOf: (job: Job) => Route, options: LifecycleOptions) {
+  constructor(
+    routeOf: (job: Job) => Route,
+    options: LifecycleOptions,
+    table = (): TaskTable => ({ tasks: [], others: true }),
+  ) {
+    this.announcer = new Announcer(table);
     this.#routeOf = routeOf;
     this.#options = options;
   }
@@ -109,6 +117,12 @@ export class HttpWorker implements Worker {
   }
 
   async start(): Promise<void> {
+    await this.prepare(); // startup may add tasks
+    if (this.announcer.isDue) await this.announcer.announce();
+  }
+
+  /** Is start for the test helpers, whose tasks must not replace those of a worker in the same pod. */
+  async prepare(): Promise<void> {
     const scope = { starting: true };
     try {
       await (this.#starting ??= withScope(scope, () => Promise.resolve().then(this.#options.startup)));
@@ -151,7 +165,11 @@ export class HttpWorker implements Worker {
     const scope = { job };
     return withScope(scope, () => {
       const loading = job.begin();
-      const preparing = this.#started ? loading : Promise.resolve(loading).then(() => this.start());
+      const mustAnnounce = this.announcer.isDue && "workpulling-job-url" in job.headers; // a test's job has no URL
+      const isReady = this.#started && !mustAnnounce;
+      const preparing = isReady
+        ? loading
+        : Promise.resolve(loading).then(() => (mustAnnounce ? this.start() : this.prepare()));
       // The libraries' scopes begin after startup, so that what it sets in them also reaches later jobs.
       const run = (): Promise<Answer> => withLibraryScopes(job, () => this.#answer(content, job, scope, preparing));
       return preparing ? preparing.then(run, run) : run();
@@ -164,7 +182,8 @@ export class HttpWorker implements Worker {
     let outcome: unknown;
     try {
       if (prepared) await prepared; // its failure is the job's
-      const { process, limits } = (route = this.#routeOf(job)); // after startup, which may add tasks
+      const { process, limits, declaration } = (route = this.#routeOf(job)); // after startup, which may add tasks
+      if (needsProducer(declaration) && job.headers[LIMITED] !== "true") throw await this.announcer.delay();
       if (limits) await this.#limitSender.declare(limits, job);
       const { around } = this.#options;
       outcome = await (around ? runInside(around, job, () => process(content, job)) : process(content, job));
@@ -237,7 +256,7 @@ function failureOf(error: Error, job: Attempt): Answer {
 function describeFailure(error: Error, job: Attempt): Answer {
   const status = responseStatusOf(error);
   if (status !== 500) {
-    const reason = error instanceof UnknownTask && { "workpulling-reason": error.message };
+    const reason = error instanceof PublicDelay && { "workpulling-reason": error.message };
     const headers = isDelay(error) ? { "retry-after": error.seconds, ...reason } : undefined;
     return { ...textAnswer(status, summaryOf(error)), headers, error };
   }

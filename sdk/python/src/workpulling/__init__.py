@@ -30,7 +30,7 @@ from ._errors import (
     WorkpullingError,
 )
 from ._fan_out import BatchCounts, PreparedJob
-from ._job import Job, current_job
+from ._job import Failure, Job, current_job
 from ._listing import JobCounts
 from ._operations import JobStatus
 from ._tasks import App, Task
@@ -49,6 +49,7 @@ __all__ = [
     "Client",
     "ConfigurationError",
     "Delay",
+    "Failure",
     "IdReused",
     "InvalidRequest",
     "InvalidSignature",

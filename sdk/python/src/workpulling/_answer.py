@@ -10,7 +10,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from . import _codec
-from ._errors import Delay, Reject, UnknownTask
+from ._errors import Delay, PublicDelay, Reject
 from ._job import WORKER_TOKEN, Job, log
 
 Dump = Callable[[object], object]
@@ -73,7 +73,7 @@ def answer_of(job: Job, value: object, dump: Dump | None) -> Answer:
     if isinstance(value, Reject):
         return Answer(422, message, error=value)
     if isinstance(value, Delay):
-        public = ((b"workpulling-reason", value.reason.encode()),) if isinstance(value, UnknownTask) else ()
+        public = ((b"workpulling-reason", value.reason.encode()),) if isinstance(value, PublicDelay) else ()
         return Answer(503, message, error=value, headers=((b"retry-after", b"%d" % value.seconds), *public))
     if not job._cancelled:
         with job._log.reporting():

@@ -34,7 +34,7 @@ class JobService(Protocol):
     _async_handlers: set[bool]
 
     def _start_plain(self) -> None: ...
-    async def _start(self) -> None: ...
+    async def _start_serving(self) -> None: ...
     async def _serve_job(self, body: bytes, job: Job) -> Answer: ...
 
 
@@ -88,7 +88,7 @@ class _Runner:
             self._exit_code = 1
 
     async def _serve(self) -> None:
-        await self._service._start()
+        await self._service._start_serving()
         redirect_faults_from_stderr(self._fault_pipe)  # the startup hook may have enabled faulthandler
         reader, writer = await asyncio.open_unix_connection(sock=self._supervisor)
         writer.transport.set_write_buffer_limits(0)  # drain then waits for the last byte

@@ -72,7 +72,7 @@ class Client:
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
-        unique: bool | None = None,
+        unique: bool | str | None = None,
         transaction: object = NO_TRANSACTION,
         **options: Unpack[JobOptions],
     ) -> "JobHandle":
@@ -84,7 +84,8 @@ class Client:
         type is the name of the job's task. The job joins the batch with the name in batch.
         After timeout seconds, the call raises Unavailable.
 
-        With unique, equal calls share a job until a worker has it, so each call is followed by a run. It cannot be
+        unique is a name, or True to make one of the key and the payload. Jobs of one name and task never overlap, and
+        a call while one waits gives that job its payload. So each call is followed by a run. unique cannot be
         combined with id, replace, batch, expires or not_before, and map does not take it.
 
         transaction is a PostgreSQL connection of psycopg or Django, or a Connection or Session of SQLAlchemy. The call
@@ -247,7 +248,7 @@ class AsyncClient:
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
-        unique: bool | None = None,
+        unique: bool | str | None = None,
         transaction: object = NO_TRANSACTION,
         **options: Unpack[JobOptions],
     ) -> "AsyncJobHandle":

@@ -21,8 +21,12 @@ class Delay(Exception):
         return self.reason or f"{self.seconds} s"
 
 
-class UnknownTask(Delay):
+class PublicDelay(Delay):
     """Its reason is ASCII and quotes no payload, so the flow's status and logs may show it."""
+
+
+class UnknownTask(PublicDelay):
+    """The worker lacks the job's task."""
 
 
 class Cancelled(BaseException):
@@ -88,7 +92,7 @@ class Unavailable(WorkpullingError):
 
 
 class ConfigurationError(WorkpullingError):
-    """The client cannot tell where the flow is, or cannot read its token or CA."""
+    """The client cannot tell where the flow is, or cannot read its token or CA. Or a sidecar refuses the tasks."""
 
 
 class InvalidSignature(WorkpullingError):
@@ -111,7 +115,9 @@ _BY_STATUS: dict[int, type[WorkpullingError]] = {
 }
 RETRIED_STATUSES = frozenset({408, 429, 500, 502, 503, 504})
 # The SDK sends only names that a producer of its own release knows.
-_UNKNOWN_NAME = re.compile(r'option workpulling-\S+ is unknown|parameter "\S+" is not one of')
+_UNKNOWN_NAME = re.compile(
+    r'option workpulling-\S+ is unknown|parameter "\S+" is not one of|Unique must be true or false$'
+)
 
 
 def error_of(status: int, problem: object, job_id: str | None) -> WorkpullingError:

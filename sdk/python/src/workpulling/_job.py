@@ -10,7 +10,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from ._codec import JSON, decode_result, to_json
@@ -29,6 +29,13 @@ _GONE = 410
 _SAVE_ROUTE = "checkpoint?wait=2s"
 
 
+class Failure(NamedTuple):
+    """The dead letter for which the job of a failure task runs."""
+
+    id: str
+    reason: str
+
+
 class Job:
     """What a handler knows about its job. The methods can be called from any thread."""
 
@@ -43,6 +50,9 @@ class Job:
         """The name of the job's flow."""
         self.type = unquote(headers.get("ce-type", DEFAULT_TYPE))
         """The type of the job's event, which is the name of its task."""
+        failed = unquote(headers.get("ce-workpullingfailed", ""))
+        self.failure = Failure(failed, unquote(headers.get("ce-workpullingreason", ""))) if failed else None
+        """The dead letter, if the job was stored for another task's on_failure."""
         self.checkpoint: Any = None
         """The value that was saved last, in this or an earlier attempt."""
 

@@ -4,7 +4,7 @@ import re
 import time
 import uuid
 from collections.abc import Mapping
-from typing import Any, NamedTuple, Unpack
+from typing import Any, Literal, NamedTuple, Unpack
 from urllib.parse import quote, unquote
 
 from . import _codec
@@ -17,6 +17,7 @@ from ._tracing import trace_headers
 from ._warning import UNSUCCESSFUL_STATES, describe_ended_job
 
 _UNIQUE_ADVICE = "to run a task after the last of several changes, use the option unique instead of id and replace"
+_MAX_UNIQUE_NAME_BYTES = 256
 _FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
 """Matches the start of the full id of a job that an SDK has submitted, by itself or as a member of a batch."""
 
@@ -39,7 +40,7 @@ def submit(
     id: str | None = None,
     batch: str | None = None,
     timeout: float | None = None,
-    unique: bool | None = None,
+    unique: bool | str | None = None,
     **options: Unpack[JobOptions],
 ) -> Steps[str]:
     """Takes a body with its content type, and returns the job's message id."""
@@ -53,9 +54,9 @@ def submit(
     if type is not None:
         headers["Workpulling-Type"] = quote(checked_text("type", type), safe="")
     given = {"id": id, "batch": batch, "timeout": timeout, "unique": unique or None, **options}
-    if unique:
+    if unique is not None and unique is not False:
         _check_unique_options(given)
-        headers["Workpulling-Unique"] = "true"
+        headers["Workpulling-Unique"] = _unique_header(unique)
     request = Request("POST", "jobs", headers, body, deadline=deadline, options=given)
 
     key = _new_id() if id is None else checked_text("id", str(id))
@@ -93,6 +94,15 @@ def _check_repeat(flow: Flow, request: Request, key: str, receipt: _Receipt) -> 
 
 def _look_up(flow: Flow, id: str, deadline: float | None) -> Steps[dict[str, Any]]:
     return dict((yield from flow.send(Request("GET", job_path(id), deadline=deadline), id, deadline)).json())
+
+
+def _unique_header(unique: Literal[True] | str) -> str:
+    if unique is True:
+        return "true"
+    name = checked_text("unique name", unique).encode()
+    if len(name) > _MAX_UNIQUE_NAME_BYTES:
+        raise InvalidRequest(f"the unique name has more than {_MAX_UNIQUE_NAME_BYTES} bytes; shorten or hash it")
+    return f"name={quote(name, safe='')}"
 
 
 def _check_unique_options(options: Mapping[str, object]) -> None:

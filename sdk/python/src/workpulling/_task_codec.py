@@ -3,7 +3,7 @@
 import contextlib
 import json
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from . import _codec
@@ -29,7 +29,7 @@ class UnknownArgument(Exception):
 
 
 class TaskCodec:
-    def __init__(self, function: Callable[..., object], name: str) -> None:
+    def __init__(self, function: Callable[..., object], name: str, per: str | None = None) -> None:
         self.name = name
         self._function = function
         self._signature = signature_of(function)
@@ -43,6 +43,10 @@ class TaskCodec:
             if parameter.kind is parameter.VAR_KEYWORD:
                 self._rest = self._named.pop(parameter.name).name
         self._required = [name for name, parameter in self._named.items() if parameter.default is parameter.empty]
+        if per is not None and per not in list(self._named):
+            raise ValueError(f"task {name} has no parameter {per!r} for per; it has {', '.join(self._named) or 'none'}")
+        # The producer knows no defaults, and would count a call that leaves this one out apart from one that passes it.
+        self._sent_defaults = {} if per is None or per in self._required else {per: self._named[per].default}
         self._converters: dict[str, Converter] = {}
         self._has_reported_conversion = False
         # Later, a test's freezegun may have replaced the class datetime, which Pydantic then does not recognize.
@@ -67,6 +71,29 @@ class TaskCodec:
         self._converters = converters
         return converters
 
+    def check_takes_calls_of(self, other: "TaskCodec") -> None:
+        """Raises TypeError if a payload of the other task may not fit this one, which is its failure task."""
+        if fault := next(self._misfits(other), None):
+            raise TypeError(f"the failure task {self.name} receives the arguments of task {other.name}, so {fault}")
+
+    def _misfits(self, other: "TaskCodec") -> Iterator[str]:
+        if self._rest is None:
+            yield from (f"give it the parameter {name}" for name in other._named if name not in self._named)
+            if other._rest is not None:
+                yield f"give it **{other._rest}"
+        always_sent = {*other._required, *other._sent_defaults}
+        yield from (f"give its parameter {name} a default" for name in self._required if name not in always_sent)
+        for name in other._named:
+            sent, taken = other._json_type(name), self._json_type(name)
+            if sent and taken and sent is not taken and (sent, taken) != (int, float):
+                yield f"annotate its parameter {name} with {sent.__name__} instead of {taken.__name__}"
+
+    def _json_type(self, name: str) -> type | None:
+        """Returns the outermost type of a parameter, if it is one of JSON's and is known already."""
+        annotation = self._converters[name].annotation if name in self._converters else None
+        outer = typing.get_origin(annotation) or annotation
+        return next((kind for kind in (str, int, float, bool, list, dict) if outer is kind), None)
+
     def check_arity(self, count: int) -> None:
         self._signature.bind(*range(count))
         self.converters()
@@ -80,9 +107,9 @@ class TaskCodec:
         return self.converters()[name if name in self._named else self._rest or name]
 
     def encode_call(self, args: tuple[object, ...], kwargs: Mapping[str, object] = {}) -> tuple[bytes, str]:
-        """Raises TypeError unless the worker would receive equal arguments. Defaults are left to the worker."""
+        """Raises TypeError unless the worker would receive equal arguments. Only the default of per is sent."""
         self.converters()  # a result that cannot be read is reported before its job is stored
-        arguments = dict(self._signature.bind(*args, **kwargs).arguments)
+        arguments = self._sent_defaults | self._signature.bind(*args, **kwargs).arguments
         if self._rest is not None:
             arguments |= arguments.pop(self._rest, {})
         payload = {name: self._dump_argument(name, value) for name, value in arguments.items()}

@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sized
-from typing import Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
+from typing import Any, Generic, ParamSpec, Protocol, Self, TypedDict, TypeVar, Unpack, overload
 from urllib.parse import unquote
 
 from ._batch_results import member_outcome
@@ -33,6 +33,7 @@ from ._main_module import make_importable, other_copies
 from ._map import BatchRun
 from ._operations import DEFAULT_OUTBOX, JobOptions, option_headers
 from ._task_codec import TaskCodec, UnknownArgument
+from ._task_table import Declaration, declaration_of
 from ._worker import Route, Startup, _Service, process_of
 
 P = ParamSpec("P")
@@ -50,13 +51,13 @@ _MAX_WARNINGS = 20  # in that time
 class Task(Generic[P, R, Returned]):
     """A function of an App. R is its job's result, and Returned what a call returns: R, or a coroutine of it."""
 
-    def __init__(self, app: "App", function: Callable[P, Returned], name: str) -> None:
+    def __init__(self, app: "App", function: Callable[P, Returned], name: str, per: str | None = None) -> None:
         functools.update_wrapper(self, function, updated=())
         self.name = name
         """The type of the task's jobs."""
         self._app = app
         self._function = function
-        self._codec = TaskCodec(function, name)
+        self._codec = TaskCodec(function, name, per)
         self._options: dict[str, Any] = {}
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Returned:
@@ -71,7 +72,7 @@ class Task(Generic[P, R, Returned]):
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
-        unique: bool | None = None,
+        unique: bool | str | None = None,
         transaction: object = NO_TRANSACTION,
         **options: Unpack[JobOptions],
     ) -> Self:
@@ -327,6 +328,17 @@ def _followed_batch() -> str:
     return unquote(job.headers["ce-workpullingafter"])
 
 
+class _TaskOptions(TypedDict, total=False):
+    name: str | None
+    attempts: int | None
+    timeout: Duration | None
+    backoff: tuple[Duration, Duration] | None
+    concurrency: int | None
+    per: str | None
+    rate: str | None
+    on_failure: Task[..., Any, Any] | None
+
+
 class _Decorator(Protocol):
     @overload
     def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
@@ -377,36 +389,12 @@ class App(_Service):
 
     @overload
     def task(
-        self,
-        function: Callable[P, Coroutine[Any, Any, R]],
-        /,
-        *,
-        name: str | None = None,
-        attempts: int | None = None,
-        timeout: Duration | None = None,
-        backoff: tuple[Duration, Duration] | None = None,
+        self, function: Callable[P, Coroutine[Any, Any, R]], /, **options: Unpack[_TaskOptions]
     ) -> Task[P, R, Coroutine[Any, Any, R]]: ...
     @overload
-    def task(
-        self,
-        function: Callable[P, R],
-        /,
-        *,
-        name: str | None = None,
-        attempts: int | None = None,
-        timeout: Duration | None = None,
-        backoff: tuple[Duration, Duration] | None = None,
-    ) -> Task[P, R, R]: ...
+    def task(self, function: Callable[P, R], /, **options: Unpack[_TaskOptions]) -> Task[P, R, R]: ...
     @overload
-    def task(
-        self,
-        /,
-        *,
-        name: str | None = None,
-        attempts: int | None = None,
-        timeout: Duration | None = None,
-        backoff: tuple[Duration, Duration] | None = None,
-    ) -> _Decorator: ...
+    def task(self, /, **options: Unpack[_TaskOptions]) -> _Decorator: ...
     def task(
         self,
         function: Callable[..., Any] | None = None,
@@ -416,16 +404,37 @@ class App(_Service):
         attempts: int | None = None,
         timeout: Duration | None = None,
         backoff: tuple[Duration, Duration] | None = None,
+        concurrency: int | None = None,
+        per: str | None = None,
+        rate: str | None = None,
+        on_failure: Task[..., Any, Any] | None = None,
     ) -> Any:
         """Makes a task of a plain or async function. name is the function's by default.
 
         attempts lowers the flow's limit for this task, and timeout replaces the seconds that the pool gives an attempt.
         A node drain does not wait for a timeout above the pool's.
         backoff is the first and the longest pause before a retry, in seconds.
+
+        concurrency is the most jobs that run at once in the whole flow, or for each value of the parameter that per
+        names. rate, such as "2/s", "100/m", "1000/h" or "5/d", spaces the starts of all the task's jobs evenly.
+
+        on_failure is another task of this App. It gets a job with the same arguments for each that becomes a dead
+        letter, also by a timeout or a crash. There, current_job().failure has the dead letter's id and reason.
         """
         limits = limits_of(attempts, timeout, backoff)
+        declaration = declaration_of(concurrency, per, rate, self._failure_task_name(on_failure))
         if function is None:
-            return functools.partial(self.task, name=name, attempts=attempts, timeout=timeout, backoff=backoff)
+            return functools.partial(
+                self.task,
+                name=name,
+                attempts=attempts,
+                timeout=timeout,
+                backoff=backoff,
+                concurrency=concurrency,
+                per=per,
+                rate=rate,
+                on_failure=on_failure,
+            )
         if not callable(function):
             raise TypeError(f"task takes a function; to name one, write task(name={function!r})")
         name = getattr(function, "__name__", "") if name is None else name
@@ -433,7 +442,9 @@ class App(_Service):
             raise ValueError(f"{name!r} cannot be the name of a task; pass printable text as name")
         if name in self._routes:
             raise ValueError(f"the app already has a task {name!r}; give one of them another with task(name=…)")
-        task: Task[..., Any, Any] = Task(self, function, name)
+        task: Task[..., Any, Any] = Task(self, function, name, per)
+        if on_failure is not None:
+            on_failure._codec.check_takes_calls_of(task._codec)
 
         def decode(body: bytes, _: str) -> object:
             try:
@@ -442,10 +453,23 @@ class App(_Service):
                 raise self._delay(str(error), Delay) from None
 
         process = process_of(function, lambda arguments, _: functools.partial(function, **arguments), self._around)
-        self._routes[name] = Route(decode, process, task._codec.dump_result, limits)
+        self._routes[name] = Route(decode, process, task._codec.dump_result, limits, declaration)
         self._codecs[name] = task._codec
         self._async_handlers.add(inspect.iscoroutinefunction(function))
+        self._announcer.is_due = True
         return task
+
+    def _failure_task_name(self, task: Task[..., Any, Any] | None) -> str | None:
+        if task is None:
+            return None
+        if not isinstance(task, Task) or task._app is not self:
+            raise TypeError("on_failure takes a task of the same App; decorate the function with this App's task")
+        if task._options:
+            raise TypeError(f"a failure job takes no options; pass on_failure={task.name} without them")
+        return task.name
+
+    def _declarations(self) -> dict[str, Declaration]:
+        return {name: route.declaration for name, route in list(self._routes.items())}
 
     async def _start(self) -> None:
         await super()._start()

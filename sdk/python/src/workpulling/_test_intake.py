@@ -3,13 +3,14 @@
 import base64
 import collections
 import dataclasses
+import functools
 import itertools
 import json
 import threading
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from typing import Any
-from urllib.parse import parse_qsl, unquote
+from urllib.parse import parse_qsl, quote, unquote
 
 from . import _codec
 from ._answer import Answer, summary
@@ -18,6 +19,7 @@ from ._http import Request, Response
 from ._job import DEFAULT_TYPE
 from ._operations import Phase, State
 
+_FAILURE_PREFIX = "||failure|"
 _sequences = itertools.count(1)
 _COUNT_OF_STATE = {"dead-lettered": "deadLettered"}
 _ALIAS_OF_STATE = {"confirmed": "succeeded", "dead-lettered": "failed"}
@@ -41,6 +43,7 @@ class StoredJob:
     sequence: int = dataclasses.field(default_factory=_sequences.__next__)
     members: Mapping[str, "StoredJob"] = dataclasses.field(default_factory=dict)
     """The jobs of the batch whose final step this job is."""
+    starts_later: bool = False
 
     @property
     def is_blocked(self) -> bool:
@@ -62,17 +65,19 @@ class StoredJob:
     def payload(self) -> object:
         return _codec.decode_result(self.body, self.content_type)
 
-    @property
-    def call(self) -> object:
-        """Is equal for submissions that can share a job."""
-        options = {name: value for name, value in self.options.items() if name != "timeout"}
-        return self.type, options, self.body
+    @functools.cached_property
+    def unique_name(self) -> Hashable:
+        """Is None unless the job is unique."""
+        name = self.headers.get("Workpulling-Unique")
+        if name != "true":
+            return name and (self.flow, self.type, name)
+        return self.flow, self.type, self.options.get("key"), canonical(self.payload)
 
     @property
     def phase(self) -> Phase | None:
         if not self.waits:
             return "running" if self.running else None
-        is_later = self.answer or self.is_blocked or self.options.keys() & {"delay", "not_before"}
+        is_later = self.answer or self.is_blocked or self.starts_later
         return "scheduled" if is_later else "runnable"
 
     def status(self) -> dict[str, Any]:
@@ -81,6 +86,15 @@ class StoredJob:
             status["error" if self.state == "confirmed" else "reason"] = summary(self.answer.error)
         worker = "test" if self.running else None
         return status | {"sequence": self.sequence, "key": self.options.get("key"), "worker": worker}
+
+
+def canonical(value: object) -> Hashable:
+    """Is equal for equal JSON values, whatever the order of their members and the form of their numbers."""
+    if isinstance(value, dict):
+        return frozenset((name, canonical(member)) for name, member in value.items())
+    if isinstance(value, list):
+        return tuple(map(canonical, value))
+    return isinstance(value, bool), value
 
 
 class MemoryIntake:
@@ -131,6 +145,29 @@ class MemoryIntake:
                     return _ok({"counts": {"deadLetters": counts["dead-lettered"]} | {p: counts[p] for p in phases}})
         return _problem(404, "not-found", f"the test has captured nothing for {unquote(request.path)}")
 
+    def is_superseded(self, job: StoredJob) -> bool:
+        """Reports whether a newer job of the same unique name has not ended."""
+        with self._lock:
+            return any(other.sequence > job.sequence for other in self._unfinished_namesakes(job))
+
+    def store_failure_job(self, failed: StoredJob, task: str) -> StoredJob | None:
+        """Returns None if the dead letter is a failure job itself."""
+        if failed.id.startswith(_FAILURE_PREFIX):
+            return None
+        options = {name: value for name, value in failed.options.items() if name == "key"}
+        reason = quote(failed.status()["reason"], errors="backslashreplace")
+        headers = {"ce-workpullingfailed": quote(failed.id), "ce-workpullingreason": reason}
+        id = f"{_FAILURE_PREFIX}{next(_sequences)}"
+        job = StoredJob(self._flow, id, task, failed.body, failed.content_type, options, headers)
+        with self._lock:
+            self._store(job)
+        return job
+
+    def _unfinished_namesakes(self, job: StoredJob) -> list[StoredJob]:
+        if (name := job.unique_name) is None:
+            return []
+        return [other for other in self._jobs.values() if other.state == "stored" and other.unique_name == name]
+
     def _close(self, name: str) -> None:
         self._batches.setdefault(name, {})
         self._closed.add(name)
@@ -146,7 +183,9 @@ class MemoryIntake:
         options = {name: value for name, value in request.options.items() if value is not None}
 
         def store(id: str, type: str, body: bytes, content_type: str) -> Response:
-            return self._store(StoredJob(self._flow, id, type, body, content_type, options, headers))
+            job = StoredJob(self._flow, id, type, body, content_type, options, headers)
+            job.starts_later = "delay" in options or "not_before" in options
+            return self._store_unique(job) if job.unique_name else self._store(job)
 
         def store_event(id: str, event: Mapping[str, str]) -> Response:
             return store(id, event["type"], base64.b64decode(event["data_base64"]), event["datacontenttype"])
@@ -170,13 +209,19 @@ class MemoryIntake:
             answers.append(answer.json() if answer.is_success else refusal)
         return _ok(answers)
 
+    def _store_unique(self, job: StoredJob) -> Response:
+        waiting = next((other for other in self._unfinished_namesakes(job) if other.waits), None)
+        if waiting and waiting.answer is None:
+            waiting.body, waiting.content_type = job.body, job.content_type
+            waiting.options, waiting.headers = job.options, job.headers
+            waiting.starts_later &= job.starts_later
+            return _ok({"id": waiting.id, "new": True})
+        job.id = waiting.id if waiting else uuid.uuid4().hex
+        if waiting:  # it has run, and its replacement starts without its attempts and checkpoint
+            _cancel(self._jobs.pop(waiting.id))
+        return self._store(job)
+
     def _store(self, job: StoredJob) -> Response:
-        if "unique" in job.options:
-            for other in self._jobs.values():
-                is_untried = other.waits and other.answer is None
-                if is_untried and other.call == job.call:
-                    return _ok({"id": other.id, "new": True})
-            job.id = uuid.uuid4().hex
         batch = unquote(job.headers.get("Workpulling-Batch", ""))
         member = self._batches.get(batch, {}).get(job.id)
         if member and "Workpulling-Fan-Out" in job.headers:

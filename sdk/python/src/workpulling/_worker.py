@@ -21,6 +21,7 @@ from ._logs import prepare_output
 from ._process import call, finish_imports, restore_signals_in_children, warn_of_blocked_loop
 from ._scopes import REPORTING, enter
 from ._signature import Handler, PayloadDecoder, parameters_of
+from ._task_table import LIMITED, Announcer, Declaration
 
 Process = Callable[[Any, Job], Awaitable[object]]
 """Takes a decoded payload, and returns what the handler returns or raises."""
@@ -42,6 +43,7 @@ class Route(NamedTuple):
     process: Process
     dump: Dump | None = None
     limits: Limits | None = None
+    declaration: Declaration = Declaration()
 
 
 class _Service(abc.ABC):
@@ -52,6 +54,7 @@ class _Service(abc.ABC):
         self._batched = False
         self._reporting_scopes = REPORTING
         self._limit_sender = LimitSender()
+        self._announcer = Announcer(self._declarations)
         self._started = False
         self._starting = asyncio.Lock()
         self._variables: Variables = {}  # as startup has left them
@@ -60,6 +63,10 @@ class _Service(abc.ABC):
     @abc.abstractmethod
     def _route(self, job: Job) -> Route:
         """Raises the outcome of a job that it has no handler for."""
+
+    def _declarations(self) -> dict[str, Declaration] | None:
+        """Returns the tasks by name, or None if jobs of any type are handled."""
+        return None
 
     def run(self, port: int | None = None, *, processes: bool = False, preload: bool = False) -> None:
         """Serves jobs on loopback until SIGTERM. The port is that in PORT, or 8080.
@@ -105,16 +112,22 @@ class _Service(abc.ABC):
 
     @contextlib.asynccontextmanager
     async def lifespan(self, app: object = None) -> AsyncIterator[None]:
-        """Runs the startup hook. Pass it to FastAPI as its lifespan."""
+        """Runs the startup hook, and announces the tasks. Pass it to FastAPI as its lifespan."""
         restore_signals_in_children()
         prepare_output()
-        await self._start()
+        await self._start_serving()
         watch = asyncio.create_task(warn_of_blocked_loop()) if any(self._async_handlers) else None
         try:
             yield
         finally:
             if watch is not None:
                 watch.cancel()
+
+    async def _start_serving(self) -> None:
+        """Is not for the test helpers, whose tasks must not replace those of a worker in the same pod."""
+        await self._start()  # startup may add tasks
+        if self._announcer.is_due:
+            self._announcer.announce()
 
     async def _start(self) -> None:
         finish_imports()
@@ -158,9 +171,10 @@ class _Service(abc.ABC):
         await send({"type": "lifespan.shutdown.complete"})
 
     async def _serve_job(self, body: bytes, job: Job) -> Answer:
-        if not self._started:  # the app that mounts the worker has not used its lifespan
+        # The app that mounts the worker has not used its lifespan, or has imported a task since.
+        if not self._started or self._announcer.is_due:
             try:
-                await self._start()
+                await self._start_serving()
             except Exception as error:
                 return answer_of(job, error, None)
         prepare_output()
@@ -188,7 +202,9 @@ class _Service(abc.ABC):
         watch = asyncio.get_running_loop().call_later(_WATCH_AFTER, job._watch)
         dump = None
         try:
-            decode, process, dump, limits = self._route(job)
+            decode, process, dump, limits, declaration = self._route(job)
+            if declaration.needs_producer and job.headers.get(LIMITED) != "true":
+                raise await self._announcer.delay()
             if limits is not None:  # before decode, which runs the app's validators
                 await self._limit_sender.declare(limits, job)
             payload = decode(body, job.headers.get("content-type", ""))

@@ -6,7 +6,7 @@ import contextvars
 import dataclasses
 import json
 import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from typing import Any, Literal, NamedTuple, TypedDict, Unpack
 from urllib.parse import quote
 
@@ -15,12 +15,14 @@ from ._answer import Answer
 from ._connection import interceptor_of_job, interceptors
 from ._errors import ConfigurationError, NotFinished, UnknownTask
 from ._http import Request, Response
-from ._job import DEFAULT_TYPE, Job
+from ._job import DEFAULT_TYPE, Failure, Job
 from ._process import PlainRunner, runner_of_test
 from ._scopes import current_flask_app
+from ._task_table import LIMITED, Declaration
 from ._tasks import App, Task
-from ._test_intake import MemoryIntake, StoredJob
+from ._test_intake import MemoryIntake, StoredJob, canonical
 from ._test_loop import on_this_thread, on_thread_of_async_test, on_worker_thread, run_to_end
+from ._test_turns import Turns
 from ._values import encode_checkpoint, encode_payload
 from ._worker import Worker, _Service
 
@@ -31,6 +33,7 @@ _STATES: dict[int, _State] = {200: "confirmed", 204: "confirmed", 422: "rejected
 _MAX_CHECKPOINT_BYTES = 64 << 10
 _MAX_CHAIN_JOBS = 1000
 _POLL_SECONDS = 0.01
+_DELIVERED_HEADERS = ("traceparent", "tracestate", "ce-workpullingfailed", "ce-workpullingreason")
 
 _running: contextvars.ContextVar["CapturedJob | None"] = contextvars.ContextVar("workpulling.captured", default=None)
 
@@ -65,6 +68,7 @@ class _Options(TypedDict, total=False):
     checkpoint: object
     cancelled: bool
     draining: bool
+    failure: Failure
 
 
 class _RecordedJob(Job):
@@ -81,12 +85,14 @@ class _RecordedJob(Job):
                 "workpulling-key": quote(options.get("key", str(stored.options.get("key", "")))),
                 "x-workpulling-flow": options.get("flow", stored.flow),
                 "ce-type": quote(stored.type),
+                LIMITED: "true",
             }
-            | {name: stored.headers[name] for name in ("traceparent", "tracestate") if name in stored.headers}
+            | {name: stored.headers[name] for name in _DELIVERED_HEADERS if name in stored.headers}
             | ({"ce-workpullingafter": after} if (after := stored.headers.get("Workpulling-After")) else {})
         )
         self.checkpoint = json.loads(encode_checkpoint(options.get("checkpoint")))
         self.last_attempt = options.get("last_attempt", False)
+        self.failure = options.get("failure", self.failure)
         self.reports: list[Progress] = []
         self._cancelled = options.get("cancelled", False)
         self._draining = options.get("draining", False)
@@ -110,10 +116,6 @@ class CapturedJob:
         self.flow = stored.flow
         self.type = stored.type
         """The name of the job's task."""
-        self.payload: Any = stored.payload
-        """The payload as it travels. That of a task is a dict of the arguments' JSON values by name."""
-        self.options = stored.options
-        """The options as the submitter gave them."""
         self.outcome: Outcome | None = None
         """The outcome of the last attempt."""
         self._session = session
@@ -121,7 +123,31 @@ class CapturedJob:
         self._service = service
         self._flask_app = current_flask_app()
         self._submitted: list[CapturedJob] = []
+        self._failure_job: CapturedJob | None = None
         self._ancestors: int = parent._ancestors + 1 if (parent := _running.get()) else 0
+
+    @property
+    def payload(self) -> Any:
+        """The payload as it travels. That of a task is a dict of the arguments' JSON values by name."""
+        return self._stored.payload
+
+    @property
+    def options(self) -> Mapping[str, object]:
+        """The options as the submitter gave them."""
+        return self._stored.options
+
+    @property
+    def _declaration(self) -> Declaration:
+        return ((self._service and self._service._declarations()) or {}).get(self.type, Declaration())
+
+    def _groups(self) -> dict[Hashable, int]:
+        """Returns the limit of each group of jobs that this one counts in."""
+        groups: dict[Hashable, int] = {name: 1} if (name := self._stored.unique_name) else {}
+        concurrency, per, _, _ = self._declaration
+        if concurrency:
+            value = self.payload.get(per) if isinstance(self.payload, dict) else None
+            groups[self._service, self.type, canonical(value)] = concurrency
+        return groups
 
     def __repr__(self) -> str:
         return f"CapturedJob(type={self.type!r}, payload={self.payload!r}, options={self.options!r})"
@@ -142,16 +168,20 @@ class CapturedJob:
     async def _attempt(self, runner: PlainRunner, options: _Options) -> Outcome:
         self._stored.running = True
         self._submitted = []
+        if self._failure_job and self._failure_job._stored.waits:  # the test retries, so the failure was not final
+            self._failure_job._stored.state = "cancelled"
         try:
             job = _RecordedJob(self._stored, {"checkpoint": self.outcome and self.outcome.checkpoint, **options})
-            with self._session.intercepting():
-                answer = await asyncio.create_task(self._answer(job, runner))  # with its own context variables
+            async with self._session.turns.take(self.id, self._groups()):
+                with self._session.intercepting():
+                    answer = await asyncio.create_task(self._answer(job, runner))  # with its own context variables
         finally:
             self._stored.running = False
         state = _STATES[answer.status]
         if state != "confirmed" and job.cancelled:
             state = "cancelled"
         self._record(state, answer)
+        self._session.follow_up(self, state)
         result = self._result(answer) if state == "confirmed" else None
         self.outcome = Outcome(
             state, result, answer.error, job.checkpoint, job.reports, job._replaces_worker, self._submitted
@@ -205,6 +235,7 @@ class _Session:
     def __init__(self, apps: Iterable[App], all_clients: bool, eager: bool = False, raise_errors: bool = True) -> None:
         self.all_clients = all_clients
         self.submitted: list[CapturedJob] = []
+        self.turns = Turns()
         self._apps = {app.client._flow.name: app for app in apps}
         self._eager = eager
         self._raise_errors = raise_errors
@@ -232,6 +263,18 @@ class _Session:
         await self.run_if_eager(runner)
         return response
 
+    def follow_up(self, job: CapturedJob, state: _State) -> None:
+        """Does what a producer does after an attempt that has not succeeded."""
+        if job._stored not in self._jobs:  # as in run_job
+            return
+        intake, task = self._intakes[job.flow], job._declaration.on_failure
+        if state in ("failed", "delayed") and intake.is_superseded(job._stored):
+            job._stored.state = "cancelled"
+        elif state in ("failed", "rejected") and task and (stored := intake.store_failure_job(job._stored, task)):
+            job._failure_job = self._jobs[stored]
+            job._failure_job._flask_app = job._flask_app
+            job._failure_job._ancestors = job._ancestors + 1
+
     async def run_if_eager(self, runner: PlainRunner) -> None:
         if self._eager and _running.get() is None:  # the jobs that a job submits wait for its end
             await self.run(runner, also_delayed=False)
@@ -246,13 +289,19 @@ class _Session:
                 if is_due and job._service is not None and self._claim(job):
                     has_run = True
                     outcomes[job] = await job._attempt(runner, {})
-                    self._check(outcomes[job])
+                    ended = [outcomes[job]]
+                    # The failure task runs before its cause is raised.
+                    if (failure_job := job._failure_job) and self._claim(failure_job):
+                        outcomes[failure_job] = await failure_job._attempt(runner, {})
+                        ended.append(outcomes[failure_job])
+                    self._check(ended)
         return list(outcomes.values())
 
-    def _check(self, outcome: Outcome) -> None:
-        has_failed = outcome.state in ("failed", "rejected") or isinstance(outcome.error, UnknownTask)
-        if self._raise_errors and has_failed and outcome.error is not None:
-            raise outcome.error
+    def _check(self, outcomes: list[Outcome]) -> None:
+        for outcome in outcomes:
+            has_failed = outcome.state in ("failed", "rejected") or isinstance(outcome.error, UnknownTask)
+            if self._raise_errors and has_failed and outcome.error is not None:
+                raise outcome.error
 
     async def _wait(self, job: CapturedJob, runner: PlainRunner) -> None:
         if job._stored.is_blocked:

@@ -1,0 +1,107 @@
+"""What a task declares to its flow's producer, and the table in which a worker announces all its tasks."""
+
+import asyncio
+import contextlib
+import http
+import math
+import os
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ._codec import JSON, to_json
+from ._errors import ConfigurationError, PublicDelay
+from ._http import ConnectionPool, Request
+from ._job import log
+
+LIMITED = "workpulling-limited"
+"""Is "true" in a job's headers if the producer applies its task's declaration."""
+
+_POD_SOCKET = "/var/run/workpulling/drain.sock"
+_ANSWER_SECONDS = 5
+_MAX_CONCURRENCY = 2**31 - 1
+_RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?)/(s|sec|second|m|min|minute|h|hour|d|day)")
+_SECONDS_BY_INITIAL = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+_NOT_APPLIED = (
+    "the flow does not apply the task's concurrency, rate or failure task; "
+    "if this lasts, its producer or this pod's sidecar may be older than 0.8, so upgrade them"
+)
+
+
+class Declaration(NamedTuple):
+    """The options of a task that only the producer can carry out."""
+
+    concurrency: int | None = None
+    per: str | None = None
+    starts_per_second: float | None = None
+    on_failure: str | None = None
+
+    @property
+    def needs_producer(self) -> bool:
+        return any(self)
+
+    def entry(self, name: str) -> dict[str, object]:
+        members = zip(("concurrency", "per", "startsPerSecond", "onFailure"), self, strict=True)
+        return {"name": name} | {member: value for member, value in members if value is not None}
+
+
+def declaration_of(concurrency: int | None, per: str | None, rate: str | None, on_failure: str | None) -> Declaration:
+    """Raises ValueError for a wrong limit."""
+    if concurrency is not None and not (type(concurrency) is int and 1 <= concurrency <= _MAX_CONCURRENCY):
+        raise ValueError(f"concurrency must be a whole number from 1 to {_MAX_CONCURRENCY}")
+    if per is not None and concurrency is None:
+        raise ValueError("per needs a concurrency, such as concurrency=1; a rate always covers the whole task")
+    return Declaration(concurrency, per, None if rate is None else starts_per_second(rate), on_failure)
+
+
+def starts_per_second(rate: str) -> float:
+    parts = _RATE.fullmatch(rate) if isinstance(rate, str) else None
+    starts = float(parts[1]) / _SECONDS_BY_INITIAL[parts[2][0]] if parts else 0
+    if not 0 < starts < math.inf:
+        raise ValueError(f'the rate {rate!r} cannot be read; write a count above 0 and a unit: "2/s", "9/m", "1.5/h"')
+    return starts
+
+
+class Announcer:
+    """Tells the sidecar a worker's tasks. tasks returns None if the worker takes jobs of any type."""
+
+    def __init__(self, tasks: Callable[[], dict[str, Declaration] | None]) -> None:
+        self.is_due = True
+        """The table has changed since the last try, or was refused."""
+        self._tasks = tasks
+        self._last_failure = ""
+
+    def announce(self) -> bool:
+        """Returns whether the sidecar has the table, and raises ConfigurationError if it has refused it."""
+        self.is_due = False
+        tasks = self._tasks()
+        entries = [declaration.entry(name) for name, declaration in (tasks or {}).items()]
+        table = to_json({"tasks": entries, "others": tasks is None})
+        socket = os.environ.get("WORKPULLING_WORKER_SOCKET") or _POD_SOCKET
+        if not os.path.exists(socket):
+            return False
+        try:
+            with contextlib.closing(ConnectionPool("http://localhost", socket)) as pool:
+                status, body, _ = pool.send(Request("PUT", "tasks", {"Content-Type": JSON}, table, _ANSWER_SECONDS))
+        except ConnectionError as error:
+            return self._failed(str(error))
+        if status == http.HTTPStatus.BAD_REQUEST:
+            self.is_due = True
+            raise ConfigurationError(f"the sidecar refuses the tasks: {body.decode(errors='replace').strip()}")
+        return status == http.HTTPStatus.NO_CONTENT or self._failed(f"it answered {status}, and may be older than 0.8")
+
+    async def delay(self) -> PublicDelay:
+        """Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again."""
+        try:
+            is_announced = await asyncio.to_thread(self.announce)
+        except ConfigurationError as error:
+            self.is_due = False  # the other tasks go on
+            is_announced = self._failed(str(error))
+        return PublicDelay(1 if is_announced else 5, _NOT_APPLIED)
+
+    def _failed(self, failure: str) -> bool:
+        holds_jobs = any(declaration.needs_producer for declaration in (self._tasks() or {}).values())
+        if holds_jobs and failure != self._last_failure:
+            self._last_failure = failure
+            log.warning("jobs of tasks with limits or on_failure wait until the sidecar takes the tasks: %s", failure)
+        return False

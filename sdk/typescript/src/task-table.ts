@@ -1,0 +1,134 @@
+// What a task declares to its flow's producer, and the table in which a worker announces all its tasks.
+
+import { existsSync } from "node:fs";
+import type { StandardSchema } from "./codec.js";
+import { podFiles, putToSocket } from "./connection.js";
+import { asError, ConfigurationError, PublicDelay } from "./errors.js";
+
+/** Is "true" in a job's headers if the producer applies its task's declaration. */
+export const LIMITED = "workpulling-limited";
+
+/** The options of a task that only the producer can carry out. */
+export interface Declaration {
+  concurrency?: number;
+  per?: string;
+  startsPerSecond?: number;
+  onFailure?: string;
+}
+
+export interface TaskTable {
+  tasks: (Declaration & { name: string })[];
+  /** Jobs of further types are handled too. */
+  others: boolean;
+}
+
+const ANSWER_SECONDS = 5;
+const MAX_CONCURRENCY = 2 ** 31 - 1;
+const RATE = /^(\d+(?:\.\d+)?)\/(s|sec|second|m|min|minute|h|hour|d|day)$/;
+const SECONDS_BY_INITIAL: Partial<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86400 };
+const NOT_APPLIED =
+  "the flow does not apply the task's concurrency, rate or failure task; " +
+  "if this lasts, its producer or this pod's sidecar may be older than 0.8, so upgrade them";
+
+export const needsProducer = ({ concurrency, startsPerSecond, onFailure }: Declaration = {}): boolean =>
+  (concurrency ?? startsPerSecond ?? onFailure) !== undefined;
+
+/** Throws RangeError for a wrong limit. */
+export function declarationOf(
+  task: string,
+  { concurrency, per, rate, schema }: { concurrency?: number; per?: string; rate?: string; schema?: StandardSchema },
+): Declaration {
+  const isCount = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= MAX_CONCURRENCY;
+  if (concurrency !== undefined && !isCount(concurrency)) {
+    throw new RangeError(`the concurrency of task ${task} must be a whole number from 1 to ${MAX_CONCURRENCY}`);
+  }
+  if (per !== undefined) {
+    if (concurrency === undefined) {
+      throw new RangeError(`the per of task ${task} needs a concurrency; a rate always covers the whole task`);
+    }
+    if (typeof per !== "string" || per === "" || lacksMember(shapeOf(schema), per)) {
+      throw new RangeError(`the per of task ${task} must name a member of its input, not ${JSON.stringify(per)}`);
+    }
+  }
+  return { concurrency, per, startsPerSecond: rate === undefined ? undefined : startsPerSecond(task, rate) };
+}
+
+export function startsPerSecond(task: string, rate: unknown): number {
+  const [, count, unit = ""] = RATE.exec(typeof rate === "string" ? rate : "") ?? [];
+  const starts = Number(count) / (SECONDS_BY_INITIAL[unit.charAt(0)] ?? NaN);
+  if (starts > 0 && starts < Infinity) return starts;
+  throw new RangeError(
+    `the rate of task ${task} cannot be read; write a count above 0 and a unit: "2/s", "9/m", "1.5/h"`,
+  );
+}
+
+/** Throws TypeError if the schemas show that the failure task would reject the task's payloads. */
+export function checkFailureSchema(task: string, schema?: StandardSchema, ofFailureTask?: StandardSchema): void {
+  const missing = shapeOf(ofFailureTask).required?.find((name) => lacksMember(shapeOf(schema), name));
+  if (missing === undefined) return;
+  throw new TypeError(`the failure task of ${task} receives that task's input, so make its member ${missing} optional`);
+}
+
+/** The top of a JSON Schema. */
+interface Shape {
+  type?: unknown;
+  properties?: object;
+  required?: string[];
+  additionalProperties?: unknown;
+}
+
+/** Is empty unless the schema can describe itself, by the standard's optional part for JSON Schema. */
+function shapeOf(schema?: StandardSchema): Shape {
+  const standard = schema?.["~standard"] as { jsonSchema?: { input(options: object): Shape } } | undefined;
+  try {
+    return standard?.jsonSchema?.input({ target: "draft-2020-12" }) ?? {};
+  } catch {
+    return {}; // it has a type that JSON lacks
+  }
+}
+
+/** Is false in case of doubt. */
+function lacksMember({ type, properties, additionalProperties }: Shape, name: string): boolean {
+  if (type !== "object") return typeof type === "string";
+  return properties !== undefined && !additionalProperties && !Object.hasOwn(properties, name);
+}
+
+/** Tells the sidecar a worker's tasks. */
+export class Announcer {
+  /** The table has changed since the last try, or was refused. */
+  isDue = true;
+  #lastFailure = "";
+
+  constructor(readonly table: () => TaskTable) {}
+
+  /** Returns whether the sidecar has the table, and throws ConfigurationError if it has refused it. */
+  async announce(): Promise<boolean> {
+    this.isDue = false;
+    const socket = [process.env.WORKPULLING_WORKER_SOCKET].find(Boolean) ?? podFiles.workerSocket;
+    if (!existsSync(socket)) return false;
+    const answer = await putToSocket(socket, "/tasks", JSON.stringify(this.table()), ANSWER_SECONDS).catch(asError);
+    if (!("status" in answer)) return this.#failed(answer.message);
+    if (answer.status === 400) {
+      this.isDue = true;
+      throw new ConfigurationError(`the sidecar refuses the tasks: ${answer.body.toString().trim()}`);
+    }
+    return answer.status === 204 || this.#failed(`it answered ${answer.status}, and may be older than 0.8`);
+  }
+
+  /** Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again. */
+  async delay(): Promise<PublicDelay> {
+    const isAnnounced = await this.announce().catch((error: unknown) => this.#failed(asError(error).message));
+    this.isDue = false; // the other tasks go on
+    return new PublicDelay(isAnnounced ? 1 : 5, NOT_APPLIED);
+  }
+
+  #failed(failure: string): false {
+    if (failure === this.#lastFailure || !this.table().tasks.some(needsProducer)) return false;
+    this.#lastFailure = failure;
+    console.warn(
+      "workpulling: jobs of tasks with limits or onFailure wait until the sidecar takes the tasks: %s",
+      failure,
+    );
+    return false;
+  }
+}

@@ -1,0 +1,265 @@
+// Limits and failure tasks, against a scripted sidecar and under capture. test/sdk has a real flow.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempDisposableSync } from "node:fs";
+import http from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { json } from "node:stream/consumers";
+import { test, type TestContext } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { z } from "zod";
+import { App, currentJob, Delay, Reject, type Task, worker } from "../src/index.js";
+import { startsPerSecond } from "../src/task-table.js";
+import { capture, runJob } from "../src/testing.js";
+import { picker, recordWarnings, serve } from "./support.js";
+
+/** Answers with the statuses in turn, and then with 204. Status 0 closes the connection. */
+async function sidecar(t: TestContext, statuses: number[] = []) {
+  const tables: unknown[] = [];
+  const server = http.createServer((request, response) => {
+    assert.equal(`${request.method ?? ""} ${request.url ?? ""}`, "PUT /tasks");
+    void json(request).then((table) => {
+      tables.push(table);
+      const status = statuses.shift() ?? 204;
+      if (status) response.writeHead(status).end("too many");
+      else request.socket.destroy();
+    });
+  });
+  const directory = mkdtempDisposableSync(join(tmpdir(), "wp"));
+  process.env.WORKPULLING_WORKER_SOCKET = join(directory.path, "s");
+  await once(server.listen(process.env.WORKPULLING_WORKER_SOCKET), "listening");
+  t.after(() => {
+    delete process.env.WORKPULLING_WORKER_SOCKET;
+    server.close();
+    directory.remove();
+  });
+  return tables;
+}
+
+const book = (input: { account: number; note?: string }) => input.account;
+const schema = z.object({ account: z.number() });
+
+test("a wrong limit is refused at definition", () => {
+  const cases: [object[], RegExp][] = [
+    [[0, -1, 1.5, true, "1", 2 ** 31].map((concurrency) => ({ concurrency })), /concurrency of task a must be/],
+    [[2, "", "2", "0/s", "2/w", "1e3/s", `${"9".repeat(400)}/s`].map((rate) => ({ rate })), /cannot be read/],
+    [[{ per: "account", rate: "1/s" }], /needs a concurrency/],
+    [["acount", "", ["account"]].map((per) => ({ concurrency: 1, per, schema })), /must name a member/],
+    [[{ concurrency: 1, per: "account", schema: z.number() }], /must name a member/],
+  ];
+  for (const [wrong, message] of cases) {
+    for (const options of wrong) assert.throws(() => new App("f").task("a", book, options), message);
+  }
+});
+
+test("types refuse a per or a failure task that does not fit, and doubt refuses nothing", () => {
+  const app = new App("f");
+  // @ts-expect-error -- no such member
+  app.task("a", book, { concurrency: 1, per: "acount" });
+  // @ts-expect-error -- the function may have a default for it
+  app.task("b", book, { concurrency: 1, per: "note" });
+  // @ts-expect-error -- the input has no members
+  app.task("c", (text: string) => text, { concurrency: 1, per: "length" });
+  const ofText = app.task("d", ({ account }: { account: string }) => account);
+  // @ts-expect-error -- its account is a string
+  app.task("e", book, { onFailure: ofText });
+  const ofNothing = app.task("f", () => 1);
+  app.task("g", book, { onFailure: ofNothing });
+  const withDate = z.object({ account: z.number(), at: z.coerce.date() });
+  app.task("h", ({ at }) => at.getTime(), { schema: withDate, concurrency: 1, per: "account" });
+  assert.doesNotThrow(() =>
+    app.task("i", (input) => input, { schema: z.looseObject({}), concurrency: 1, per: "x" as never }),
+  );
+});
+
+test("a rate is its count over its unit, or is refused", () => {
+  const pick = picker(1);
+  const units = { "s sec second": 1, "m min minute": 60, "h hour": 3600, "d day": 86400 };
+  for (const [names, seconds] of Object.entries(units)) {
+    for (let round = 1; round < 100; round++) {
+      const count = (round * pick([1, 37, 9973])) / pick([1, 8, 1000]);
+      const text = `${count}/${pick(names.split(" "))}`;
+      assert.equal(startsPerSecond("a", text), count / seconds);
+      const place = round % (text.length + 1);
+      const spoiled = text.slice(0, place) + pick(" -+/,xS\n".split("")) + text.slice(place);
+      assert.throws(() => startsPerSecond("a", spoiled), /cannot be read/, spoiled);
+    }
+  }
+});
+
+test("a failure task is a plain task of the same App that takes the input", () => {
+  const app = new App("f");
+  for (const onFailure of [book, "book", null, new App("f").task("book", book)]) {
+    assert.throws(() => app.task("a", book, { onFailure } as object), /task of the same App/);
+  }
+  const mark = app.task("mark", book, { schema });
+  assert.throws(() => app.task("a", book, { onFailure: mark.options({ delay: 1 }) }), /takes no options/);
+  const options = { schema: z.object({}), onFailure: mark } as object;
+  assert.throws(() => app.task("a", book, options), /make its member account optional/);
+});
+
+test("a schema's default for per is sent", async () => {
+  const withDefaults = z.object({ account: z.number().default(7), cents: z.number().default(0) });
+  const task = new App("f").task("a", book, { schema: withDefaults, concurrency: 1, per: "account" });
+  using jobs = capture();
+  await task.submit({} as never);
+  await task.submit({ account: 8 } as never);
+  assert.deepEqual(
+    jobs.submitted.map((job) => job.payload),
+    [{ account: 7 }, { account: 8 }],
+  );
+});
+
+test("all tasks are announced after startup, and after a change", async (t) => {
+  const tables = await sidecar(t);
+  const app: App = new App("f", { startup: () => app.task("locate", () => 1, { rate: "30/m" }) });
+  app.task("book", book, { concurrency: 1, per: "account", onFailure: app.task("mark", book) });
+  await app.start();
+  app.task("late", () => 1);
+  const post = await serve(t, app);
+  for (let i = 0; i < 2; i++) assert.equal((await post({ "ce-type": "late" }, "{}")).status, 200);
+  await worker(() => 1).start();
+
+  const tasks = [
+    { name: "mark" },
+    { name: "book", concurrency: 1, per: "account", onFailure: "mark" },
+    { name: "locate", startsPerSecond: 0.5 },
+  ];
+  assert.deepEqual(tables, [
+    { tasks, others: false },
+    { tasks: [...tasks, { name: "late" }], others: false },
+    { tasks: [], others: true },
+  ]);
+});
+
+test("only a refusal stops the start", async (t) => {
+  const logged = recordWarnings(t);
+  await sidecar(t, [404, 0, 400]);
+  await new App("f").start();
+  await new App("f").start();
+  assert.deepEqual(logged(), []);
+  await assert.rejects(new App("f").start(), { name: "ConfigurationError", message: /refuses the tasks: too many/ });
+});
+
+for (const status of [204, 405, 400, 0]) {
+  for (const option of ["concurrency", "rate", "onFailure"] as const) {
+    test(`a job without its ${option} is delayed, and the sidecar answers ${status}`, async (t) => {
+      const logged = recordWarnings(t);
+      const tables = await sidecar(t, [204, status, status]);
+      const app = new App("f");
+      const values = { concurrency: 1, rate: "1/s", onFailure: app.task("b", () => 1) };
+      let ran = 0;
+      app.task("a", () => ++ran, { [option]: values[option] });
+      const post = await serve(t, app);
+      for (let i = 0; i < 2; i++) {
+        const { status: answered, headers } = await post({ "ce-type": "a" }, "{}");
+        assert.deepEqual([answered, headers.get("retry-after")], [503, status === 204 ? "1" : "5"]);
+        assert.match(headers.get("workpulling-reason") ?? "", /older than 0.8/);
+      }
+      assert.deepEqual([ran, tables.length, logged().length], [0, 3, status === 204 ? 0 : 1]);
+      assert.equal(await (await post({ "ce-type": "a", "workpulling-limited": "true" }, "{}")).json(), 1);
+    });
+  }
+}
+
+test("the helpers run a limited task, and announce nothing", async (t) => {
+  const tables = await sidecar(t);
+  const task = new App("f").task("a", () => currentJob()?.failure ?? "none", { concurrency: 1, rate: "1/d" });
+  const failure = { id: "x", reason: "why" };
+  assert.equal((await runJob(task, undefined)).result, "none");
+  assert.deepEqual((await runJob(task, undefined, { failure })).result, failure);
+  assert.deepEqual(tables, []);
+});
+
+function failingApp(t: TestContext, error: Error) {
+  t.mock.method(console, "error", () => undefined);
+  const app = new App("f");
+  const marked: unknown[] = [];
+  const note = (n: number) => {
+    marked.push([n, currentJob()?.key, currentJob()?.failure]);
+    throw new Reject("it triggers no further job");
+  };
+  const mark = app.task("mark", note, { onFailure: app.task("never", () => marked.push("twice")) });
+  const failOnce = (n: number) => (currentJob()?.attempt === 1 ? Promise.reject(error) : n);
+  return { app, marked, load: app.task("load", failOnce, { onFailure: mark }) };
+}
+
+for (const error of [new Error("no café"), new Reject("no café")]) {
+  test(`a captured failure task runs before the ${error.name} is thrown`, async (t) => {
+    const { app, marked, load } = failingApp(t, error);
+    using jobs = capture(app);
+    const { id } = await load.submit(7, { key: "k" });
+    await assert.rejects(jobs.run(), error);
+    assert.deepEqual(await jobs.run(), []);
+    assert.deepEqual(marked, [[7, "k", { id, reason: `${error.name}: no café` }]]);
+  });
+}
+
+test("a retry withdraws the captured failure job", async (t) => {
+  const { app, marked, load } = failingApp(t, new Error());
+  using jobs = capture(app);
+  await load.submit(7);
+  for (const state of ["failed", "confirmed"]) assert.equal((await jobs.submitted[0]?.run())?.state, state);
+  assert.deepEqual([await jobs.run(), marked], [[], []]);
+});
+
+for (const error of [new Error(), new Delay()]) {
+  test(`a captured unique job yields to a newer one after its ${error.name}`, async (t) => {
+    t.mock.method(console, "error", () => undefined);
+    const app = new App("f");
+    const seen: string[] = [];
+    const write = async (body: string) => {
+      seen.push(body);
+      if (body !== "draft") return;
+      await index.submit("final", { unique: "7" });
+      throw error;
+    };
+    const index: Task<string> = app.task("index", write, { onFailure: app.task("mark", () => seen.push("failure")) });
+    using jobs = capture(app, { throwErrors: false });
+    const older = await index.submit("draft", { unique: "7" });
+    await jobs.run();
+    await assert.rejects(older.result(), { name: "JobCancelled" });
+    assert.deepEqual(seen, ["draft", "final"]);
+  });
+}
+
+for (const [limits, unique, want] of [
+  [{}, false, [0, 1, 0, 1, 0, 1]],
+  [{ concurrency: 3 }, false, [0, 1, 0]],
+  [{ concurrency: 2, per: "account" }, false, [0, 1, 0, 1]],
+  [{}, true, [0, 1]],
+] as const) {
+  test(`captured jobs that run together keep ${JSON.stringify({ ...limits, unique })}`, async () => {
+    const app = new App("f");
+    const gate = Promise.withResolvers<undefined>();
+    const started: number[] = [];
+    const hold = ({ account }: { account: number }) => {
+      started.push(account);
+      return gate.promise;
+    };
+    const work = app.task("work", hold, limits);
+    using jobs = capture(app);
+    const runs = [];
+    for (let number = 0; number < 6; number++) {
+      await work.submit({ account: number % 2 }, { unique });
+      runs.push(jobs.submitted.at(-1)?.run());
+      await setImmediate();
+    }
+    assert.deepEqual(started, want);
+    gate.resolve(undefined);
+    for (const run of runs) assert.equal((await run)?.state, "confirmed");
+  });
+}
+
+test("a captured job that waits for its own limit fails", async (t) => {
+  t.mock.method(console, "error", () => undefined);
+  const app = new App("f", { allowWaitInJob: true });
+  const descend = async (depth: number): Promise<unknown> => depth && (await nest.submit(depth - 1)).result();
+  const nest: Task<number> = app.task("nest", descend, { concurrency: 2 });
+  using jobs = capture(app);
+  assert.equal(await (await nest.submit(1)).result(), 0);
+  await (await nest.submit(2)).wait();
+  assert.equal(jobs.submitted[3]?.outcome?.error?.name, "NotFinished");
+});
