@@ -200,6 +200,46 @@ def serve_tasks(is_async: bool) -> None:
     app.run()
 
 
+def serve_limits(is_async: bool) -> None:
+    app = App("limits")
+    notes: list[object] = []
+
+    def hold(gate: str, account: int = 0) -> str:
+        notes.append(gate)
+        while gate not in open_gates:
+            current_job().raise_if_cancelled()
+            time.sleep(0.02)
+        return gate
+
+    async def hold_async(gate: str, account: int = 0) -> str:
+        return await asyncio.to_thread(hold, gate, account)
+
+    work = hold_async if is_async else hold
+    app.task(work, name="index")
+    app.task(work, name="pair", concurrency=2)
+    app.task(work, name="book", concurrency=1, per="account")
+    app.task(lambda: time.time() * 1000, name="paced", rate="5/s")
+    app.task(lambda gates: open_gates.update(gates), name="open")
+    app.task(lambda: [notes.pop(0) for _ in range(len(notes))], name="notes")
+
+    @app.task
+    def mark(how: str) -> None:
+        job = current_job()
+        notes.append({"how": how, "key": job.key} | (job.failure._asdict() if job.failure else {}))
+
+    @app.task(name="load", attempts=1, timeout=1, on_failure=mark)
+    def fail(how: str) -> None:
+        if how == "exception":
+            raise ValueError("brökén")
+        if how == "rejection":
+            raise Reject("unwanted")
+        while how == "timeout":
+            current_job().raise_if_cancelled()
+            time.sleep(0.02)
+
+    app.run()
+
+
 pool, is_async = sys.argv[1], sys.argv[2] == "async"
 if pool == "main":
     worker(handle_async if is_async else handle, startup=load).run()
@@ -207,5 +247,7 @@ elif pool == "batched":
     batched_worker(max_size=4, max_wait=3)(handle_many_async if is_async else handle_many).run()
 elif pool == "tasks":
     serve_tasks(is_async)
+elif pool == "limits":
+    serve_limits(is_async)
 else:
     serve_mounted()

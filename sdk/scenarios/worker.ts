@@ -158,8 +158,39 @@ async function serveTasks(): Promise<void> {
   await app.run();
 }
 
+async function serveLimits(): Promise<void> {
+  const app = new App("limits");
+  const notes: unknown[] = [];
+  const hold = async (input: { gate: string; account: number }): Promise<string> => {
+    const { gate } = input;
+    notes.push(gate);
+    while (!openGates.has(gate)) await sleep(20, undefined, { signal: currentJob()?.signal });
+    return gate;
+  };
+  app.task("index", hold);
+  app.task("pair", hold, { concurrency: 2 });
+  app.task("book", hold, { concurrency: 1, per: "account" });
+  app.task("paced", () => Date.now(), { rate: "5/s" });
+  app.task("open", ({ gates }: { gates: string[] }) => {
+    for (const gate of gates) openGates.add(gate);
+  });
+  app.task("notes", () => notes.splice(0));
+
+  const mark = app.task("mark", ({ how }: { how: string }) => {
+    notes.push({ how, key: currentJob()?.key, ...currentJob()?.failure });
+  });
+  const fail = async ({ how }: { how: string }): Promise<void> => {
+    if (how === "exception") throw new Error("brökén");
+    if (how === "rejection") throw new Reject("unwanted");
+    if (how === "timeout") await sleep(3_600_000, undefined, { signal: currentJob()?.signal });
+  };
+  app.task("load", fail, { attempts: 1, timeout: 1, onFailure: mark });
+  await app.run();
+}
+
 const pool = process.argv[2];
 if (pool === "main") await worker(handle, { startup: load }).run();
 else if (pool === "batched") await batchedWorker(handleMany, { maxSize: 4, maxWait: 3 }).run();
 else if (pool === "tasks") await serveTasks();
+else if (pool === "limits") await serveLimits();
 else await serveMounted();

@@ -53,8 +53,6 @@ func newRecipe(t *testing.T, heading string) *recipe {
 			r.transcript += code
 		case firstLine == "# add to app.py":
 			r.add(strings.TrimPrefix(code, "# add to "))
-		case firstLine == "# add to flow.yaml":
-			r.write("flow.yaml", r.projectFile("flow.yaml")+code)
 		default:
 			r.save(code)
 		}
@@ -176,15 +174,15 @@ func testReindex(r *recipe) {
 	index := filepath.Join(r.dir, "index-7.txt")
 	r.Expect(syscall.Mkfifo(index, 0o600)).To(Succeed())
 	r.enter(r.command("workpulling run"))
-	awaitSession := func(condition string) {
-		r.Eventually(r.query, testkit.Timeout, 100*time.Millisecond).
-			WithArguments("SELECT count(*) > 0 FROM pg_stat_activity WHERE "+condition).Should(Equal("t"), condition)
+	sessionsInWrite := func() string {
+		return r.query("SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND query LIKE 'SELECT body%'")
 	}
 
 	r.python(`from app import edit; edit(7, "old")`)
-	awaitSession("state = 'idle in transaction' AND query LIKE 'SELECT body%'")
+	r.Eventually(sessionsInWrite, testkit.Timeout, 100*time.Millisecond).Should(Equal("1"))
 	r.enter(r.command("import edit"))
-	awaitSession("wait_event = 'advisory'")
+	r.awaitJobs("reindex", "blocked", 1)
+	r.Expect(sessionsInWrite()).To(Equal("1"))
 
 	// A reader that can also write sees no end of file between two runs.
 	pipe, err := os.OpenFile(index, os.O_RDWR, 0)
@@ -241,14 +239,13 @@ func TestRecipeRateLimit(t *testing.T) {
 	t.Cleanup(api.Close)
 	r := newRecipe(t, "Call a rate-limited API")
 	r.environment = append(r.environment, "GEOCODER_URL="+api.URL)
-	r.enter(r.command("workpulling run") + " --replicas geocoder=2")
-	r.Eventually(r.run.Output, testkit.Timeout).Should(MatchRegexp(`geocoder: .* 2 of 2 workers ready`))
+	r.enter(r.command("workpulling run") + " --replicas shop=2")
+	r.Eventually(r.run.Output, testkit.Timeout).Should(MatchRegexp(`shop: .* 2 of 2 workers ready`))
 	r.Expect(r.enter(r.command("import locate"))).To(Equal("['4', '4', '4']\n"))
 
 	// The other tasks finish while the API has a backlog of over eight minutes. Under its limit, they would take as long.
 	began := time.Now()
-	r.Expect(r.python(`from app import send
-from geocoder import locate
+	r.Expect(r.python(`from app import locate, send
 batch = locate.batch(["Lima"] * 1000)
 print(len(list(send.map(["ana@example.com"] * 1000))), batch.counts().unfinished > 0)`)).To(Equal("1000 True\n"))
 

@@ -137,8 +137,7 @@ var Scenarios = []Scenario{
 			s.Expect(s.call("main", "cancel", id)).To(BeTrue())
 		}
 
-		// The strict key keeps the follower from starting.
-		unique := object{"unique": true, "key": "unique"}
+		unique := object{"unique": true}
 		running := s.submit("main", hold("unique"), unique)
 		s.awaitGate("unique reached")
 		follower := s.submit("main", hold("unique"), unique)
