@@ -23,15 +23,16 @@ type jobLine struct {
 	Headers      map[string]string `json:"headers,omitempty"`
 	Payload      []byte            `json:"payload,omitempty"`
 
-	Submitter       string          `json:"submitter,omitzero"`
-	NotBefore       time.Time       `json:"notBefore,omitzero"`
-	Expires         time.Time       `json:"expires,omitzero"`
-	Priority        priority        `json:"priority,omitzero"`
-	Key             string          `json:"key,omitzero"`
-	Place           int64           `json:"place,omitzero"`
-	CancelRequested bool            `json:"cancelRequested,omitzero"`
-	Checkpoint      []byte          `json:"checkpoint,omitempty"`
-	History         []attemptMember `json:"history,omitempty"`
+	Submitter       string           `json:"submitter,omitzero"`
+	NotBefore       time.Time        `json:"notBefore,omitzero"`
+	Expires         time.Time        `json:"expires,omitzero"`
+	Priority        priority         `json:"priority,omitzero"`
+	Key             string           `json:"key,omitzero"`
+	Place           int64            `json:"place,omitzero"`
+	Unique          protocol.KeyHash `json:"unique,omitzero,string"`
+	CancelRequested bool             `json:"cancelRequested,omitzero"`
+	Checkpoint      []byte           `json:"checkpoint,omitempty"`
+	History         []attemptMember  `json:"history,omitempty"`
 
 	Type      string    `json:"type,omitzero"`
 	Worker    string    `json:"worker,omitzero"`
@@ -46,7 +47,7 @@ func newJobLine(r *queue.Record) *jobLine {
 		Attempts: r.Attempts, Uncounted: r.Uncounted, Reason: r.Reason, StoredAt: r.StoredAt.UTC(), Since: r.Since.UTC(),
 		Digest: r.Digest[:], Headers: r.Headers, Payload: r.Payload,
 		Submitter: r.Submitter, NotBefore: r.Schedule.NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
-		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, Place: r.Schedule.Place,
+		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, Place: r.Schedule.Place, Unique: r.Schedule.Unique,
 		CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
 		Type: r.Type, Worker: r.Worker, StartedAt: r.StartedAt.UTC(), EndedAt: r.EndedAt.UTC(), Forgotten: r.Forgotten,
 	}
@@ -68,7 +69,9 @@ func (j *jobLine) record() (queue.Record, error) {
 		MessageID: j.ID, StoreSeq: j.Sequence, Status: j.State, Accepted: j.Acknowledged,
 		Attempts: j.Attempts, Uncounted: j.Uncounted, Reason: j.Reason, StoredAt: j.StoredAt, Since: j.Since,
 		Digest: queue.Digest(j.Digest), Headers: j.Headers, Payload: j.Payload,
-		Schedule:  protocol.Schedule{NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key, Place: j.Place},
+		Schedule: protocol.Schedule{
+			NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key, Place: j.Place, Unique: j.Unique,
+		},
 		Submitter: j.Submitter, CancelRequested: j.CancelRequested, Checkpoint: j.Checkpoint,
 		Type: j.Type, Worker: j.Worker, StartedAt: j.StartedAt, EndedAt: j.EndedAt, Forgotten: j.Forgotten,
 	}

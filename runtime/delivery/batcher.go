@@ -117,6 +117,9 @@ func (w *writeBatcher) send(b batch) {
 	w.size.started(w.now, b.size())
 	write := b.write()
 	write.Callbacks = w.keepsCallbacks() && slices.ContainsFunc(b.settles, settleOp.isEnd)
+	if len(write.DeadLetters) > 0 {
+		write.FailureTasks = w.failureTasks
+	}
 	w.emit(ApplyBatch{Op: w.op, Epoch: w.epoch, Batch: write})
 }
 

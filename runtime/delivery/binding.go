@@ -21,6 +21,7 @@ type binding struct {
 	maxPayload int      // as announced
 
 	level   int
+	tasks   *announcement
 	reports map[int64]*runReport // by worker sequence
 	// cancelling is set if a job in slots may be cancelled, cancelsDue if the worker is told in this step.
 	cancelling, cancelsDue bool

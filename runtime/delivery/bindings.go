@@ -20,6 +20,7 @@ type bindingSet struct {
 	pods      *podRegistry
 	members   *memberList
 	tickets   *tickets
+	table     *taskTable
 
 	made     uint64     // bindings ever made
 	inFlight int        // unsettled jobs
@@ -50,6 +51,7 @@ func (s *bindingSet) add(now Now, w *workerConn, p *pod, m protocol.RegisterCons
 // that it has settled stay settled.
 func (s *bindingSet) remove(now Now, b *binding, f fate) (unsettled []*job) {
 	s.roster.remove(b)
+	s.table.withdraw(b)
 	s.breakers.leave(now, b, f)
 	s.breakers.policy.Unbind(now, b.health())
 	s.members.unbound(b.pod)
@@ -67,6 +69,7 @@ func (s *bindingSet) remove(now Now, b *binding, f fate) (unsettled []*job) {
 			j.binding = nil
 			if j.place == bound {
 				unsettled = append(unsettled, j)
+				s.jobs.backlog.Relinquish(j)
 				s.retrying -= oneIf(j.Retrying)
 				s.pacer.shares.Add(now, j.Key, j.sentAt, -1)
 			}
@@ -106,6 +109,7 @@ func (s *bindingSet) assign(b *binding, j *job, sentAt Now) {
 	s.inFlight++
 	s.retrying += oneIf(j.Retrying)
 	s.charge(b, j)
+	s.jobs.backlog.Acquire(j)
 	j.place = bound
 	j.binding = b
 	j.workerSeq = b.current
@@ -136,6 +140,7 @@ func (s *bindingSet) unassign(j *job) {
 	s.inFlight--
 	s.retrying -= oneIf(j.Retrying)
 	s.discharge(j.binding, j)
+	s.jobs.backlog.Relinquish(j)
 	s.pacer.shares.Add(s.now, j.Key, j.sentAt, -1)
 	if j.history != nil {
 		j.binding.health().Release(&j.history.Job)

@@ -206,21 +206,6 @@ func (c *Controller) MayRetry(ref queue.JobRef) bool {
 	return j != nil && j.Queued() && !j.Postponed && j.cancel == notCancelled
 }
 
-// Undelivered reports whether a job waits, cannot expire, and was never sent to a worker. On a shared queue, that
-// holds only while the returned epoch is the latest.
-func (c *Controller) Undelivered(ref queue.JobRef) (queue.Epoch, bool) {
-	if c.phase != PhaseRunning {
-		return 0, false
-	}
-	j := c.jobs.find(ref)
-	if j == nil {
-		return 0, false
-	}
-	// A worker that once had the job may still report its success, even after a recall.
-	delivered := j.dispatched || j.Reloaded
-	return c.epoch, !delivered && j.Queued() && j.cancel == notCancelled && j.Expires == 0
-}
-
 // RequestState says how far the requests about a job have come.
 type RequestState struct {
 	// Held is false once the job's end is durable, and for an unknown job.

@@ -25,6 +25,9 @@ type Controller struct {
 	causes     *causeWaiter
 	intake     *intake
 	barrier    *recoveryBarrier
+	table      *taskTable
+	limiter    *taskLimiter
+	classifier *classifier
 	regression *regressionGuard
 	breakers   *breakers
 	bindings   *bindingSet
@@ -57,22 +60,26 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	c.causes = newCauseWaiter(e, c.writes, c.members)
 	c.intake = newIntake(e, c.jobs, c.writes)
 	c.barrier = newRecoveryBarrier(e, c.jobs, c.members)
+	c.table = &taskTable{}
+	c.limiter = &taskLimiter{env: e, jobs: c.jobs, barrier: c.barrier, byName: map[string]*limitedTask{}, rateTimer: newDeadline()}
+	c.classifier = &classifier{env: e, jobs: c.jobs, roster: c.roster, barrier: c.barrier, limiter: c.limiter, wake: newDeadline()}
 	c.regression = &regressionGuard{env: e, members: c.members, tickets: c.tickets}
 	c.breakers = newBreakers(e, c.jobs, c.pacer, c.roster)
 	c.bindings = &bindingSet{
 		env: e, jobs: c.jobs, roster: c.roster, pacer: c.pacer, breakers: c.breakers, pods: c.pods, members: c.members,
-		tickets: c.tickets, ownership: c.ownership,
+		tickets: c.tickets, ownership: c.ownership, table: c.table,
 	}
 	c.fetcher = newFetcher(e, c.jobs, c.writes, c.members, c.bindings)
 	c.dispatcher = &dispatcher{
 		env: e, jobs: c.jobs, roster: c.roster, breakers: c.breakers, bindings: c.bindings,
 		pacer: c.pacer, barrier: c.barrier, enabled: true, recallTimer: newDeadline(), rateTimer: newDeadline(),
+		limiter: c.limiter, classifier: c.classifier,
 	}
 	c.settler = &settler{
 		env: e, jobs: c.jobs, writes: c.writes, intake: c.intake, breakers: c.breakers,
 		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer, causes: c.causes,
 		barrier: c.barrier, replacing: map[*job]*replacement{}, replacedLetters: map[int64]*replacement{},
-		formerLetters: map[int64]bool{},
+		formerLetters: map[int64]bool{}, limiter: c.limiter,
 	}
 	c.intake.beginReplacement = c.settler.beginReplacement
 	c.recovery = &recovery{
@@ -126,24 +133,31 @@ func (c *Controller) TakeStoredAck(conn ConnID, m *protocol.StoredAck) {
 	}
 }
 
-// GrantToUnblock gives an endpoint one token beyond the backlog's bounds, if it is for a job that
-// replaces the dead letter of a strict key. The jobs behind that letter may be what fills the backlog.
+// GrantToUnblock gives an endpoint one token beyond the backlog's bounds, if it is for a failure job, or for
+// one that replaces the dead letter of a strict key. The jobs behind that letter may be what fills the backlog.
 // If it returns true, Act must follow, and the endpoint must use the token for that job.
 func (c *Controller) GrantToUnblock(now Now, conn ConnID, job protocol.Job, r *protocol.Replacement) bool {
 	in := c.intake
 	e := c.intake.endpoints[conn]
-	if e == nil || c.phase != PhaseRunning || !c.cfg.StrictKeys || !unblocksKey(r) {
+	if e == nil || c.phase != PhaseRunning || !in.hasFeatures {
 		return false
 	}
-	// A refused job would leave its token to any other.
-	earlier := c.jobs.find(queue.JobRef{MessageID: job.MessageID, StoreSeq: r.StoreSeq})
-	wouldBeTaken := in.open && in.hasFeatures && job.Validate(c.cfg.MaxPayloadBytes) == nil && c.settler.mustWait(earlier, r) == ""
-	if !wouldBeTaken || e.room() <= 0 || c.writes.withholdsCredit() || !c.takes() {
+	unblocks := protocol.IsFailureJob(job.MessageID) || c.replacesBlockingLetter(job, r)
+	if !unblocks || e.room() <= 0 || c.writes.withholdsCredit() || !c.takes() {
 		return false
 	}
 	in.credit.grantTo(now, e, 1)
 	in.credit.announceGrants()
 	return true
+}
+
+// replacesBlockingLetter is false for a job that would be refused, because that would leave its token to any other.
+func (c *Controller) replacesBlockingLetter(job protocol.Job, r *protocol.Replacement) bool {
+	if !c.cfg.StrictKeys || !unblocksKey(r) {
+		return false
+	}
+	earlier := c.jobs.find(queue.JobRef{MessageID: job.MessageID, StoreSeq: r.StoreSeq})
+	return c.intake.open && job.Validate(c.cfg.MaxPayloadBytes) == nil && c.settler.mustWait(earlier, r) == ""
 }
 
 // takes prepares for an event; false means that this incarnation has ended.
@@ -193,6 +207,7 @@ func (c *Controller) pump(now Now) {
 		c.jobs.releaseWithheld(now, c.breakers.policy)
 		c.jobs.releaseDelayed(now)
 		c.expire()
+		c.limitTasks(now)
 		c.pacer.detectLongJobs(now, c.roster)
 		c.breakers.policy.Advance(now)
 		c.dispatcher.dispatchRequested(now)
@@ -207,23 +222,42 @@ func (c *Controller) pump(now Now) {
 		}
 		c.ownership.ask(now)
 		c.jobs.armTimers(now)
+		c.limiter.endStep(now)
 		c.breakers.armTimer(now)
 	}
 	c.bindings.flush()
 }
 
+// limitTasks applies the latest table of tasks, and tells the backlog which tasks may start a job.
+func (c *Controller) limitTasks(now Now) {
+	if c.table.changed {
+		c.table.merge(c.limiter.hasJobs)
+		c.failureTasks = failureTasksOf(c.table.merged)
+		if c.limiter.update(c.table) {
+			c.classifier.restart()
+		}
+	}
+	c.classifier.advance(now)
+	c.limiter.refresh(now)
+}
+
 // maxExpiring is how many ends may wait for a write before expired jobs wait too, packed as they are.
 const maxExpiring = 4096
 
-// expire makes dead letters of the jobs that did not start in time.
+// expire makes dead letters of the jobs that did not start in time, and cancels the superseded ones.
 func (c *Controller) expire() {
 	if c.settler.settling >= maxExpiring {
 		return
 	}
 	room := max(c.fetcher.freeMemory(), c.cfg.MemoryBytes/overdraftShare) // for the reads that find their ids
 	for _, j := range c.jobs.backlog.Expired(min(room, fetchBytes)) {
+		superseded := c.jobs.backlog.Superseded(j)
 		c.jobs.discard(j)
-		c.settler.expire(j)
+		if superseded {
+			c.settler.supersede(j)
+		} else {
+			c.settler.expire(j)
+		}
 	}
 }
 
@@ -237,6 +271,9 @@ func (c *Controller) handle(now Now, ev Event) {
 	case Applied:
 		c.applied(now, ev)
 	case JobsRead:
+		if c.classifier.answered(now, ev) {
+			return
+		}
 		if j, damaged := c.fetcher.answered(now, ev); j != nil {
 			c.settler.deadLetterDamaged(now, j, damaged)
 		}
@@ -294,6 +331,8 @@ func (c *Controller) handle(now Now, ev Event) {
 		if !ev.Open { // the host may be about to stop
 			c.causes.releaseAll()
 		}
+	case SuspendTasks:
+		c.table.suspend(ev.Names)
 	case WorkersExplained:
 		c.causes.explain(now, ev)
 	case ClaimsResolved:

@@ -15,6 +15,8 @@
 //   - pacer keeps jobs in the backlog until they are about to start, if a flow has options, limits or long jobs;
 //   - roster keeps the live bindings in the order of their turns, with their free demand;
 //   - breakers reports outcomes to the failure policy, and limits each worker's demand to what that admits;
+//   - taskTable merges the tasks that workers declare, and taskLimiter applies their limits;
+//   - classifier finds the limited task of each job;
 //   - dispatcher matches jobs with workers;
 //   - bindingSet keeps each worker's jobs and frames its deliveries;
 //   - tickets signs each delivery, so that its worker can claim the job later;
@@ -40,8 +42,8 @@
 //
 // # Dispatch passes
 //
-// After the events of a step, Controller.pump releases the jobs that are due, ends the expired ones
-// and advances the failure policy. The dispatcher then makes five passes, in this order:
+// After the events of a step, Controller.pump releases the jobs that are due, ends the expired ones, applies
+// the limits of tasks and advances the failure policy. The dispatcher then makes five passes, in this order:
 //  1. dispatchRequested starts the jobs that may pass a pause or the failures of their key (pause.go).
 //  2. dispatchProbes gives out the probes that are due, before other workers take every job (sample.go).
 //  3. dispatch gives the next job to the next worker in turn, while there are both (dispatch.go).

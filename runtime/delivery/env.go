@@ -20,6 +20,8 @@ type env struct {
 	cursor  int64
 	// hasFeatures is set once a queue.FeatureQueue has been loaded.
 	hasFeatures bool
+	// failureTasks is replaced, and never changed; see queue.Batch.
+	failureTasks map[string]string
 	// started is the wall time at Now 0; see ClockSet.
 	started time.Time
 	// now is the time of the latest event.

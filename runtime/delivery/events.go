@@ -43,8 +43,10 @@ type (
 		Epoch queue.Epoch
 		State queue.State
 		// Plain says that the queue is no queue.FeatureQueue.
-		Plain  bool
-		Rows   []queue.Row
+		Plain bool
+		Rows  []queue.Row
+		// Tasks goes with Rows; see PackedRows.SetTasks.
+		Tasks  *protocol.TaskTable
 		Err    error
 		Packed *PackedRows
 	}
@@ -219,10 +221,12 @@ type (
 		Epoch queue.Epoch
 		Batch queue.Batch
 	}
-	// ReadJobs asks for payloads that are not in memory; at most one is in flight, besides an ApplyBatch.
+	// ReadJobs asks for payloads that are not in memory; at most two are in flight, besides an ApplyBatch.
 	ReadJobs struct {
 		Op   OpID
 		Seqs []int64
+		// TypesOnly lets the host answer with jobs that have nothing but the header of their type.
+		TypesOnly bool
 	}
 	// ConfirmOwnership asks whether the latest load of a shared queue is still the one that gave Epoch.
 	// The host must read that after this action, and give up after Timeout.
@@ -252,6 +256,8 @@ type (
 		DeadLettered bool
 		Reason       string
 		Cancelled    bool
+		// Merged says that the job goes on under another sequence; see protocol.Replacement.
+		Merged bool
 		// Forgotten says that the job may have ended under another producer, and the queue no longer knows how.
 		Forgotten bool
 	}

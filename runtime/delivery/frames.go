@@ -24,7 +24,7 @@ func (s *bindingSet) frame(j *job, body protocol.Job) {
 	b.out = append(b.out, protocol.Delivery{
 		WorkerSeq: j.workerSeq, StoreSeq: j.Seq, Attempt: j.attempt(), Redelivered: j.redelivered, Job: j.withCheckpoint(body),
 		Ticket: s.ticket(b, j), MaxResultBytes: s.resultLimit(), StartWithin: s.ownership.limitStart(s.startWithin(j)),
-		LastAttempt: s.cfg.MaxAttempts > 0 && j.attempt() >= s.cfg.MaxAttempts, History: s.historySettings(),
+		LastAttempt: s.cfg.MaxAttempts > 0 && j.attempt() >= s.cfg.MaxAttempts, History: s.historySettings(), Limited: j.limited,
 	})
 	if j.Expires != 0 {
 		b.out[len(b.out)-1].Expires = time.Unix(0, j.Expires).UTC()

@@ -215,11 +215,15 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 	if m.Token == 0 || m.Token > e.upTo {
 		return protocol.RefusedNoCredit, "the token was not granted", in.cfg.RetryInterval
 	}
-	if !in.open {
+	isFailureJob := protocol.IsFailureJob(m.Job.MessageID)
+	if !in.open && !isFailureJob {
 		return protocol.RefusedSuspended, "the flow takes no new jobs", maxBackoff
 	}
-	if err := m.Job.Validate(in.cfg.MaxPayloadBytes); err != nil {
+	if err := m.Job.Validate(in.cfg.MaxPayloadBytes); err != nil && !isFailureJob {
 		return protocol.RefusedInvalid, err.Error(), 0
+	}
+	if m.Schedule != nil && m.Schedule.Unique != 0 && !in.hasFeatures {
+		return protocol.RefusedUnsupported, "the flow's queue does not support unique jobs", 0
 	}
 	if m.Schedule != nil && !in.hasFeatures {
 		return protocol.RefusedUnsupported, "the flow's queue does not support scheduling options", 0
@@ -231,9 +235,13 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 }
 
 // limitedKey returns the key that a submission counts against, or 0. A known repeat adds no job, and
-// the replacement of a key's dead letter may be what unblocks that key.
+// the replacement of a key's dead letter may be what unblocks that key. A failure job is always stored.
 func (in *intake) limitedKey(m protocol.Produced) protocol.KeyHash {
-	if in.cfg.KeyMaxJobs == 0 || m.Schedule == nil || unblocksKey(m.Replaces) || in.jobs.named(m.Job.MessageID) != nil {
+	if in.cfg.KeyMaxJobs == 0 || m.Schedule == nil || protocol.IsFailureJob(m.Job.MessageID) {
+		return 0
+	}
+	merges := m.Replaces != nil && m.Replaces.Merge
+	if merges || unblocksKey(m.Replaces) || in.jobs.named(m.Job.MessageID) != nil {
 		return 0
 	}
 	return protocol.HashKey(m.Schedule.Key)

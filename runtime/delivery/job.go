@@ -43,6 +43,7 @@ type job struct {
 	mayHaveRun  bool // one of those deliveries may have started
 	answered    bool // the worker has settled the latest delivery
 	earlierTry  bool // a claimed try is from before a redrive
+	limited     bool // see protocol.Delivery
 	redelivered bool // the current delivery is not the first
 	handedBack  bool // a worker has returned one of those deliveries
 	dirty       bool // its counters or unwritten parts wait for a batch
@@ -58,6 +59,7 @@ type job struct {
 	recalled    bool // from the one place that a shared worker keeps for the flow
 	backedOff   bool // it counts in jobTable.backedOff
 
+	merged        bool // a newer call of its unique name has replaced it
 	wasDeadLetter bool // this Controller has redriven it
 }
 

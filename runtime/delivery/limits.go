@@ -54,31 +54,47 @@ func (d *dispatcher) mayStart(now Now) bool {
 	return false
 }
 
-func (d *dispatcher) nextStart() Now {
-	if !d.everStarted {
-		return 0
-	}
-	return d.lastStart + time.Duration(math.Ceil(min(float64(time.Second)/d.cfg.StartsPerSecond, float64(never))))
-}
+func (d *dispatcher) nextStart() Now { return d.pace.next(d.cfg.StartsPerSecond) }
 
 // countStart notes that a job was dispatched.
 func (d *dispatcher) countStart(now Now) {
 	d.pacer.unprefetched = max(0, d.pacer.unprefetched-1)
+	d.pace.count(now, d.cfg.StartsPerSecond)
+}
+
+// startPace spaces starts evenly. A rate of 0 is no limit.
+type startPace struct {
+	last    Now // as the rate counts it
+	started bool
+}
+
+func (p *startPace) next(rate float64) Now {
+	if !p.started || rate == 0 {
+		return 0
+	}
+	return p.last + time.Duration(math.Ceil(min(float64(time.Second)/rate, float64(never))))
+}
+
+func (p *startPace) count(now Now, rate float64) {
 	at := now
-	if d.cfg.StartsPerSecond > 0 && d.everStarted {
+	if rate > 0 && p.started {
 		// Starts that are further apart than the slack gain nothing from a pause.
-		if next := d.nextStart(); now-next <= rateSlack || next-d.lastStart < rateSlack {
+		if next := p.next(rate); now-next <= rateSlack || next-p.last < rateSlack {
 			at = max(next, now-rateSlack)
 		}
 	}
-	d.lastStart, d.everStarted = at, true
+	*p = startPace{last: at, started: true}
+}
+
+func slotsForRate(rate float64, run time.Duration) int {
+	return int(min(math.Ceil(rate*run.Seconds()), math.MaxInt32))
 }
 
 // slotLimit returns the most slots that the flow's limits can keep busy.
 func (d *dispatcher) slotLimit() int {
 	limit := math.MaxInt32
 	if rate := d.cfg.StartsPerSecond; rate > 0 {
-		limit = int(min(math.Ceil(rate*d.runEstimate().Seconds()), math.MaxInt32))
+		limit = slotsForRate(rate, d.roster.runEstimate(d.now, d.pacer.meanRun, func(*job) bool { return true }))
 	}
 	if d.cfg.MaxConcurrency > 0 {
 		limit = min(limit, d.cfg.MaxConcurrency)
@@ -86,17 +102,27 @@ func (d *dispatcher) slotLimit() int {
 	return max(limit, d.bindings.inFlight, 1)
 }
 
-// runEstimate returns how long a job takes a slot: at least as long as the running ones have on average.
-func (d *dispatcher) runEstimate() time.Duration {
-	var ages float64
-	for _, b := range d.roster.ring {
+// runEstimate returns how long some jobs take a slot: at least as long as the running ones have on average.
+func (r *roster) runEstimate(now Now, meanRun time.Duration, matches func(*job) bool) time.Duration {
+	var ages, running float64
+	for j := range r.boundJobs {
+		if matches(j) {
+			ages += float64(now - j.sentAt)
+			running++
+		}
+	}
+	return max(cmp.Or(meanRun, assumedRun), time.Duration(ages/max(1, running)))
+}
+
+// boundJobs yields the unsettled jobs of all bindings.
+func (r *roster) boundJobs(yield func(*job) bool) {
+	for _, b := range r.ring {
 		for seq := b.slots.First(); seq <= b.current; seq++ {
-			if j := b.slots.At(seq); j != nil && j.place == bound {
-				ages += float64(d.now - j.sentAt)
+			if j := b.slots.At(seq); j != nil && j.place == bound && !yield(j) {
+				return
 			}
 		}
 	}
-	return max(cmp.Or(d.pacer.meanRun, assumedRun), time.Duration(ages/float64(max(1, d.bindings.inFlight))))
 }
 
 // demand returns the workers' demand as far as credit depends on it. A flow without a backlog admits

@@ -59,7 +59,12 @@ func (p *pacer) detectLongJobs(now Now, r *roster) {
 type hungAttempts struct {
 	restarts bool // the worker has asked for a restart, or has lost its binding
 	pod      *pod
-	keys     []protocol.KeyHash
+	attempts []hungAttempt
+}
+
+type hungAttempt struct {
+	key    protocol.KeyHash
+	guards schedule.Guards
 }
 
 // paceWindow is how much work a worker may prefetch. It is below recallAfter.
@@ -148,15 +153,15 @@ func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement
 			i = len(p.hung)
 			p.hung = append(p.hung, hungAttempts{pod: b.pod})
 		}
-		p.hung[i].keys = append(p.hung[i].keys, j.Key)
-		p.jobs.backlog.OccupyKey(j.Key)
+		p.hung[i].attempts = append(p.hung[i].attempts, hungAttempt{j.Key, j.Guards})
+		p.jobs.backlog.OccupyLimits(j.Key, j.Guards)
 		p.shares.AddAbandoned(now, j.Key, 1)
 	}
 	if !p.active() || m.Outcome == protocol.HandedBack {
 		return
 	}
 	took := now - j.sentAt
-	p.meanRun = max(1, (7*cmp.Or(p.meanRun, took)+took)/8)
+	p.meanRun = movingMean(p.meanRun, took)
 	switch {
 	case cmp.Or(m.Duration, took) >= paceWindow:
 		p.untilUnpaced = shortRun * oneIf(p.untilUnpaced > 0)
@@ -183,12 +188,12 @@ func (p *pacer) releaseHung() {
 		if b := h.pod.binding; b != nil && (b.reported.Hung > 0 || b.reported.Total == 0) {
 			return false
 		}
-		for _, key := range h.keys {
+		for _, a := range h.attempts {
 			if !h.restarts {
-				p.jobs.backlog.Keys().RecordStop(key)
+				p.jobs.backlog.Keys().RecordStop(a.key)
 			}
-			p.jobs.backlog.VacateKey(key)
-			p.shares.AddAbandoned(p.now, key, -1)
+			p.jobs.backlog.VacateLimits(a.key, a.guards)
+			p.shares.AddAbandoned(p.now, a.key, -1)
 		}
 		return true
 	})
@@ -197,8 +202,8 @@ func (p *pacer) releaseHung() {
 // beginSession counts the abandoned attempts in the backlog that a load has made.
 func (p *pacer) beginSession() {
 	for _, h := range p.hung {
-		for _, key := range h.keys {
-			p.jobs.backlog.OccupyKey(key)
+		for _, a := range h.attempts {
+			p.jobs.backlog.OccupyLimits(a.key, a.guards)
 		}
 	}
 }
@@ -207,9 +212,9 @@ func (p *pacer) beginSession() {
 func (p *pacer) hungSlots() (n int) {
 	for _, h := range p.hung {
 		if b := h.pod.binding; b != nil && b.reported.Total > 0 {
-			n += min(len(h.keys), b.reported.Hung)
+			n += min(len(h.attempts), b.reported.Hung)
 		} else {
-			n += len(h.keys)
+			n += len(h.attempts)
 		}
 	}
 	return n

@@ -37,7 +37,7 @@ func (d *dispatcher) idleTime() time.Duration {
 	if d.bindings.inFlight > 0 || d.jobs.backlog.Counts().Runnable > 1 {
 		return failures.NotIdle
 	}
-	return d.now - d.lastStart
+	return d.now - d.pace.last
 }
 
 // acceptor returns a worker with free demand that accepts j, an idle one if possible, or nil.

@@ -77,6 +77,9 @@ func (r *recovery) restoreRow(j *job, row wholeRow, alone bool) {
 		r.jobs.backlog.SetNotBefore(j, row.notBefore)
 	}
 	j.Retrying = j.Retrying || row.Retrying
+	if j.Guards.Task != row.Guards.Task {
+		j.Guards = row.Guards
+	}
 	j.Size = row.Size
 	j.Attempts = max(j.Attempts, row.Attempts)
 	j.Uncounted = max(j.Uncounted, row.Uncounted)
@@ -156,6 +159,9 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	}
 	r.settler.uncountDeadLetter(row.StoreSeq)
 	j := newJobOf(backlog.MetaOfRow(row), protocol.Job{MessageID: row.MessageID})
+	if t := r.settler.limiter.byName[row.Type]; t != nil {
+		j.Guards.Task = t.id
+	}
 	j.earlierTry = true
 	j.wasDeadLetter = true
 	j.redriven = true

@@ -30,6 +30,11 @@ func (ws *workerStreams) register(now Now, w *workerConn, m protocol.RegisterCon
 			"the worker's runtime is older than this producer supports; replace its pod, or rebuild a Go worker with a current release", maxBackoff)
 		return
 	}
+	if i := slices.IndexFunc(m.Tasks.All(), protocol.Task.NeedsProducer); i >= 0 && !ws.hasFeatures {
+		ws.refuseRegistration(w, m, protocol.RefusedUnsupported, fmt.Sprintf("the flow's queue keeps only plain jobs, and does not support "+
+			"the limits or the failure task of task %q; use one of Workpulling's queues", m.Tasks.Tasks[i].Name), maxBackoff)
+		return
+	}
 	if m.Incarnation.PodUID != w.worker.PodUID {
 		ws.refuseRegistration(w, m, protocol.RefusedIdentity, "the stream belongs to another pod", maxBackoff)
 		return
@@ -65,7 +70,7 @@ func (ws *workerStreams) registerPod(now Now, w *workerConn, p *pod, m protocol.
 		ws.reregister(now, w, p.binding, m)
 	default:
 		p.serial = max(p.serial, w.serial)
-		ws.acknowledge(now, ws.bind(now, w, p, m), m.Claims)
+		ws.acknowledge(now, ws.bind(now, w, p, m), m)
 	}
 }
 
@@ -114,14 +119,15 @@ func (ws *workerStreams) reregister(now Now, w *workerConn, b *binding, m protoc
 	ws.bindings.setWorker(now, b, w.worker)
 	b.window = min(m.Window, ws.cfg.MaxWindow)
 	ws.bindings.hear(now, b)
-	ws.acknowledge(now, b, m.Claims)
+	ws.acknowledge(now, b, m)
 }
 
-// acknowledge takes the claims in and answers the registration.
-func (ws *workerStreams) acknowledge(now Now, b *binding, claims []protocol.Claim) {
+// acknowledge takes the tasks and the claims in, and answers the registration.
+func (ws *workerStreams) acknowledge(now Now, b *binding, m protocol.RegisterConsumer) {
+	ws.bindings.table.announce(b, m.Tasks)
 	b.draining = b.draining || b.conn.terminating
 	ws.bindings.ownership.recallFrom(now, b) // the answer lets the worker start what it has prefetched
-	adopted, ended := ws.recovery.claims(now, b, claims)
+	adopted, ended := ws.recovery.claims(now, b, m.Claims)
 	ws.bindings.refresh(now, b)
 	b.heartbeat = ws.cfg.Heartbeat
 	b.deadline = ws.cfg.Deadline

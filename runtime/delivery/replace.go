@@ -58,7 +58,9 @@ func (s *settler) beginReplacement(m *protocol.Produced) (_ *replacement, retry 
 	if retry := s.mustWait(j, m.Replaces); retry != "" || j != nil && j.place == bound {
 		return nil, retry
 	}
-	if s.cfg.StrictKeys && m.Schedule != nil {
+	if m.Replaces.Merge && j != nil {
+		m.Schedule = s.mergedSchedule(j, *m.Schedule)
+	} else if s.cfg.StrictKeys && m.Schedule != nil {
 		m.Schedule = new(*m.Schedule)
 		m.Schedule.Place = m.Replaces.Place
 	}
@@ -102,6 +104,7 @@ func (s *settler) replaced(now Now, r *replacement) {
 	switch j := r.waiting; {
 	case j != nil:
 		delete(s.replacing, j)
+		j.merged = r.Merge
 		s.ended(now, j)
 		r.waiting = nil
 	// The queue also stores a replacement whose dead letter has left, once it has forgotten the id.

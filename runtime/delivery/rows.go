@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -24,6 +26,12 @@ type PackedRows struct {
 
 	expireRetries bool
 
+	table     *protocol.TaskTable
+	suspended []string
+	// numbering has the limited tasks as taskLimiter.numbering does, and taskIDs their ids from the first row on.
+	numbering []protocol.Task
+	taskIDs   map[string]schedule.TaskID
+
 	last int64 // store sequence
 	err  error // about the first row that cannot be right
 }
@@ -38,10 +46,31 @@ type wholeRow struct {
 func (c *Controller) NewPackedRows() *PackedRows {
 	r := &PackedRows{inMemory: make(map[string]struct{}, len(c.jobs.byID)), expireRetries: c.cfg.ExpireRetries}
 	r.indexed = backlog.NewIndexedRows(c.keyLimits(), c.wall(c.now))
+	r.table, r.suspended, r.numbering = c.table.merged, c.table.suspended, c.limiter.numbering()
 	for id := range c.jobs.byID {
 		r.inMemory[id] = struct{}{}
 	}
 	return r
+}
+
+// SetTasks passes the latest Stats.DeclaredTasks that the host has stored, before the first row. The Controller
+// ignores it if it has a table already.
+func (r *PackedRows) SetTasks(stored *protocol.TaskTable) { r.table = cmp.Or(r.table, stored) }
+
+func (r *PackedRows) taskID(name string) schedule.TaskID {
+	if r.taskIDs != nil {
+		return r.taskIDs[name]
+	}
+	r.taskIDs = map[string]schedule.TaskID{}
+	for _, task := range limitedOf(r.table, r.suspended) {
+		i := slices.IndexFunc(r.numbering, func(known protocol.Task) bool { return known.Name == task.Name })
+		if i < 0 {
+			i = len(r.numbering)
+			r.numbering = append(r.numbering, task)
+		}
+		r.taskIDs[task.Name] = schedule.TaskID(i + 1)
+	}
+	return r.taskIDs[name]
 }
 
 // Add takes the next row that WorkQueue.Load visits. A row that is out of order or has no id makes
@@ -49,6 +78,7 @@ func (c *Controller) NewPackedRows() *PackedRows {
 func (r *PackedRows) Add(row queue.Row) {
 	meta := backlog.MetaOfRow(row)
 	meta.EndExpiryOfRetry(r.expireRetries)
+	meta.Guards.Task = r.taskID(row.Type)
 	r.options.note(&meta)
 	switch _, inMemory := r.inMemory[row.MessageID]; {
 	case r.err != nil: // the first error stands

@@ -14,6 +14,7 @@ func (c *Controller) loaded(now Now, ev Loaded) {
 	rows := ev.Packed
 	if rows == nil {
 		rows = c.NewPackedRows()
+		rows.SetTasks(ev.Tasks)
 		for _, row := range ev.Rows {
 			rows.Add(row)
 		}
@@ -35,6 +36,10 @@ func (c *Controller) loaded(now Now, ev Loaded) {
 	c.members.loaded(ev.State.Workers)
 	c.fetcher.beginSession()
 	c.recovery.restore(now, rows, ev.State, alone)
+	c.table.merged = rows.table
+	c.table.changed = true
+	c.limiter.beginSession(rows.numbering)
+	c.classifier.beginSession()
 	c.pacer.beginSession()
 	c.barrier.beginSession(now, ev.State.Workers, c.pods)
 	c.intake.beginSession()

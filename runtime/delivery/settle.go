@@ -22,6 +22,7 @@ type settler struct {
 	pacer    *pacer
 	causes   *causeWaiter
 	barrier  *recoveryBarrier
+	limiter  *taskLimiter
 
 	settling int // jobs whose end is not durable yet
 
@@ -85,6 +86,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		m.Outcome = protocol.HandedBack
 	}
 	if m.Outcome != protocol.HandedBack {
+		s.limiter.attemptEnded(now, j)
 		s.recordAttempt(now, j, b.pod, m)
 	}
 	if j.cancel != notCancelled && m.Outcome != protocol.Confirmed {
@@ -263,6 +265,9 @@ func (s *settler) ended(now Now, j *job) {
 			s.resultsOmitted++
 		}
 		s.completed(j.Ref(), j.reason)
+		return
+	case j.merged:
+		s.todo.settled(JobSettled{Ref: j.Ref(), Merged: true})
 		return
 	case !j.dead:
 		s.cancelled++

@@ -72,6 +72,8 @@ func (c *Controller) Snapshot(s *Stats) {
 		BlockedKeys:           c.jobs.backlog.KeyCounts().BlockedKeys,
 		FullKeys:              c.jobs.backlog.KeyCounts().FullKeys,
 		Capabilities:          c.capabilities(),
+		DeclaredTasks:         c.table.merged,
+		LimitedTasks:          c.limiter.stats(),
 		LoadFailing:           c.loader.failing,
 		CreditWithheld:        c.writes.withholdsCredit(),
 		QueueError:            c.queueError(),
@@ -131,6 +133,7 @@ func (c *Controller) addPrefetchedAges(s *Stats) {
 		for seq := max(b.slots.First(), b.started+1); seq <= b.current; seq++ {
 			switch j := b.slots.At(seq); {
 			case j == nil || j.place != bound: // settled, so it no longer waits
+			case j.Guards.Task != 0: // most of its wait may have been for a limit
 			case j.Timed():
 				s.LongestOverdue = max(s.LongestOverdue, c.now-j.Due())
 			default:
@@ -158,6 +161,7 @@ func (c *Controller) countJobs(s *Stats) {
 
 // wantedSlots returns Stats.WantedSlots.
 func (c *Controller) wantedSlots() int {
+	c.limiter.estimateSlots(c.roster)
 	horizon := c.now + c.cfg.WakeAhead
 	// A key whose job has finished still needs its slot while that is being written.
 	successors := min(c.jobs.backlog.KeyCounts().Successors, c.settler.settling)

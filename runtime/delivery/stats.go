@@ -93,7 +93,7 @@ type Stats struct {
 	BacklogMaxBytes int64
 
 	// OldestBacklogStoreSeq is the lowest store sequence in the backlog or prefetched, or 0. It leaves out the
-	// jobs that were scheduled: LongestOverdue is how long the first of those has been due.
+	// jobs that were scheduled: LongestOverdue is how long the first of those has been due. Both leave out LimitedTasks.
 	OldestBacklogStoreSeq int64
 	LongestOverdue        time.Duration
 	// LoadFailing is set after a minute of failing loads and clears itself; CreditWithheld while confirms cannot be written.
@@ -157,6 +157,9 @@ type LimitedTask struct {
 	Running int
 	// Waits counts the due jobs that the task's own limits or its suspension hold back.
 	Waits waits.Counts
+	// NextStoreSeq is that of a job that waits only for a slot, or 0. StartableFor bounds how long it has done so.
+	NextStoreSeq int64
+	StartableFor time.Duration
 }
 
 // BindingStats describes one binding.

@@ -118,15 +118,15 @@ func (br *breakers) unslowedKey() protocol.KeyHash {
 func (p *pacer) hungKey() (key protocol.KeyHash, worker string) {
 	handlers := map[protocol.KeyHash]int{}
 	for _, h := range p.hung {
-		for _, key := range h.keys {
-			handlers[key]++
+		for _, a := range h.attempts {
+			handlers[a.key]++
 		}
 	}
 	for _, h := range p.hung {
 		ends := h.pod.binding != nil && h.pod.binding.reported.HangPolicy.CanForce()
-		for _, key := range h.keys {
-			if p.jobs.backlog.Unfinished(key) > handlers[key] && (!ends || !p.jobs.backlog.Failing(key)) {
-				return key, h.pod.worker.PodName
+		for _, a := range h.attempts {
+			if p.jobs.backlog.Unfinished(a.key) > handlers[a.key] && (!ends || !p.jobs.backlog.Failing(a.key)) {
+				return a.key, h.pod.worker.PodName
 			}
 		}
 	}

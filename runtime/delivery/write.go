@@ -141,7 +141,8 @@ func (c *Controller) stored(now Now, h *handshake, result queue.StoreResult, cur
 			j.Wait = waits.Batch
 		}
 	}
-	if !c.keepsPayload(j, options != nil) {
+	c.classifier.check(j)
+	if !c.keepsPayload(j, options != nil || j.HasOptions()) {
 		j.Unload()
 	}
 	c.jobs.add(j)

@@ -25,7 +25,7 @@ func (c *compactor) run(ctx context.Context) {
 	for sleep(ctx, c.clock, wait) {
 		wait = c.interval
 		epoch := c.queue.currentEpoch()
-		if epoch == 0 || c.queue.batches.Checking() {
+		if epoch == 0 || c.queue.needsIDs() {
 			continue
 		}
 		if current := c.window(); current != window {

@@ -21,6 +21,7 @@ type deadLetters struct {
 	queue        *flowQueue
 	executor     *queueExecutor
 	noteOutcomes func(*queue.Batch)
+	failureJobs  *failureJobs
 
 	// deciding has the dead letters with a redrive or drop in flight. It belongs to the loop.
 	deciding map[queue.JobRef]bool
@@ -118,7 +119,11 @@ func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, writt
 		epoch := d.controller.Stats().Epoch
 		d.deciding[ref] = true
 		d.executor.running.Go(func() {
-			event, err := write(epoch)
+			var event delivery.Event
+			err := d.failureJobs.await(ctx)
+			if err == nil {
+				event, err = write(epoch)
+			}
 			d.loop.post(func() {
 				delete(d.deciding, ref)
 				if _, redriven := event.(delivery.Redriven); redriven && err == nil {
@@ -209,6 +214,7 @@ func (d *deadLetters) rowOf(ctx context.Context, ref queue.JobRef) (queue.Row, e
 		var details queue.JobDetails
 		details, _, err = d.queue.Inspect(ctx, ref.MessageID)
 		row.Schedule = details.Schedule
+		row.Type = details.Type
 	}
 	return row, err
 }

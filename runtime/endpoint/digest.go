@@ -14,7 +14,7 @@ import (
 
 // Digest hashes a job's payload and headers, to detect a MessageID that is reused for another job.
 // It skips the headers that may differ between retries: the trace context, the CloudEvents time
-// that client libraries renew, and the options that hold a time.
+// that client libraries renew, and the options that hold a time. It also skips protocol.HeaderUnique.
 func Digest(job protocol.Job) queue.Digest {
 	d := digesters.Get().(*digester)
 	defer digesters.Put(d)
@@ -27,7 +27,7 @@ func Digest(job protocol.Job) queue.Digest {
 			protocol.HeaderCloudEvent + protocol.HeaderTraceParent, protocol.HeaderCloudEvent + protocol.HeaderTraceState:
 			continue
 		}
-		if !isTimeOption(key) {
+		if !isSkippedOption(key) {
 			d.field(key)
 			d.field(job.Headers[key])
 		}
@@ -39,9 +39,9 @@ func Digest(job protocol.Job) queue.Digest {
 	return queue.Digest(d.text)
 }
 
-func isTimeOption(key string) bool {
+func isSkippedOption(key string) bool {
 	option := protocol.OptionOf(key)
-	return option == protocol.HeaderNotBefore || option == protocol.HeaderDelay || option == protocol.HeaderExpires
+	return option != "" && option != protocol.HeaderKey && option != protocol.HeaderPriority
 }
 
 // digester holds the reusable buffers for hashing one job.

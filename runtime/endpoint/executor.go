@@ -13,6 +13,7 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/time/rate"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -113,7 +114,15 @@ func (p *Producer) load(a delivery.LoadQueue) {
 		defer p.executor.loadProgress.Store(nil)
 		var stored ages
 		visited := 0
+		readTasks := sync.OnceValue(func() error { // only the load opens the queue
+			table, err := p.table.read(ctx)
+			rows.SetTasks(table)
+			return err
+		})
 		state, epoch, err := p.queue.Load(store.WithProgress(ctx, advance), p.options.Owner, func(row queue.Row) error {
+			if err := readTasks(); err != nil {
+				return err
+			}
 			rows.Add(row)
 			p.queue.occurrences.add(row.JobRef, false)
 			stored.add(row.StoreSeq, row.StoredAt)
@@ -123,6 +132,9 @@ func (p *Producer) load(a delivery.LoadQueue) {
 			}
 			return ctx.Err()
 		})
+		if err == nil {
+			err = readTasks()
+		}
 		if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 			err = fmt.Errorf("%w, for %s: %w", errStalled, timeout, err)
 		}
@@ -131,6 +143,7 @@ func (p *Producer) load(a delivery.LoadQueue) {
 				return
 			}
 			p.queue.setLoaded(epoch)
+			p.failureJobs.notify()
 			p.queueChanged.raise()
 			p.wakeCallbacks()
 			p.lost, p.format = state.Lost, state.Format
@@ -187,6 +200,9 @@ func (p *Producer) noteOutcomes(batch *queue.Batch) {
 	if batch.Callbacks {
 		p.wakeCallbacks()
 	}
+	if len(batch.FailureTasks) > 0 {
+		p.failureJobs.notify()
+	}
 }
 
 func (p *Producer) wakeCallbacks() {
@@ -207,6 +223,13 @@ func (p *Producer) noteAges(result queue.Result) {
 
 func (p *Producer) read(a delivery.ReadJobs) {
 	p.startQueueOperation(false, func(ctx context.Context) (delivery.Event, func()) {
+		if a.TypesOnly {
+			types, err := p.queue.ReadTypes(ctx, a.Seqs)
+			typed := func(name string) protocol.Job {
+				return protocol.Job{Headers: map[string]string{cloudevents.TypeHeader: name}}
+			}
+			return delivery.JobsRead{Op: a.Op, Jobs: mapped(types, typed), Err: err}, nil
+		}
 		jobs, err := p.queue.ReadJobs(ctx, a.Seqs)
 		return delivery.JobsRead{Op: a.Op, Jobs: jobs, Err: err}, nil
 	})

@@ -21,9 +21,15 @@ type flowQueue struct {
 	tasks          *taskRecorder
 	window         *windowKeeper
 	occurrences    occurrenceSet
+	// failureJobsUnchecked is set from a load until the failure jobs that the queue asks for are stored.
+	failureJobsUnchecked atomic.Bool
 }
 
+// needsIDs reports whether the work of an earlier producer is being checked against the ids of finished jobs.
+func (q *flowQueue) needsIDs() bool { return q.batches.Checking() || q.failureJobsUnchecked.Load() }
+
 func (q *flowQueue) setLoaded(epoch queue.Epoch) {
+	q.failureJobsUnchecked.Store(q.HasFeatures())
 	q.epoch.Store(uint64(epoch))
 	q.batches.CheckAll()
 }

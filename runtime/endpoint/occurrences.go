@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,8 +14,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
-
-var errReservedID = fmt.Errorf("%w: ids that start with %s belong to the flow's schedules; choose another", protocol.ErrInvalid, occurrences.Prefix)
 
 // Occurrences gives access to the jobs of schedules, for this module's sidecar.
 func (p *Producer) Occurrences() occurrences.Producer {

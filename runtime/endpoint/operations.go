@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -19,6 +20,9 @@ func (p *Producer) Capabilities(context.Context) (protocol.Capabilities, error) 
 	}
 	return 0, nil
 }
+
+// Now returns the time by which the producer reads the options of jobs.
+func (p *Producer) Now() time.Time { return p.options.Clock.Now() }
 
 // Lookup finds a job by its id, settled ones within the deduplication window included; ErrNotFound otherwise.
 // It costs one read, and so leaves out the size, the options and the times, which Inspect has.
@@ -188,8 +192,19 @@ func (p *Producer) ListCallbacks(ctx context.Context, after int64, limit int) ([
 	if err := p.queue.require("callbacks"); err != nil {
 		return nil, 0, err
 	}
-	callbacks, pending, err := p.queue.ListCallbacks(ctx, after, limit)
-	return callbacks, pending, queueError("listing callbacks", err)
+	var callbacks []queue.Callback
+	for {
+		wanted := limit - len(callbacks)
+		page, pending, err := p.queue.ListCallbacks(ctx, after, wanted)
+		for _, c := range page {
+			if after = c.Number; isForReceiver(c) {
+				callbacks = append(callbacks, c)
+			}
+		}
+		if err != nil || len(page) < wanted || len(callbacks) >= limit {
+			return callbacks, pending, queueError("listing callbacks", err)
+		}
+	}
 }
 
 // RemoveCallbacks forgets outcomes that have been delivered.

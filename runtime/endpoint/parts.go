@@ -5,10 +5,10 @@ import (
 
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
-	"k8s.io/utils/lru"
 
 	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -53,9 +53,13 @@ func (p *Producer) buildParts() {
 	p.results = resultKeeper{maintenance: m, bounds: o.Results, trim: make(chan struct{}, 1)}
 	p.queries = jobQueries{controllerState: state, queue: p.queue, results: &p.results}
 	p.requests = jobRequests{jobQueries: &p.queries, step: p.step}
-	p.unique.latest = lru.New(maxUniqueJobs)
+	p.unique.locks = map[protocol.KeyHash]*nameLock{}
+	p.table = tableKeeper{maintenance: m, changed: make(chan struct{}, 1)}
+	p.failureJobs = failureJobs{
+		maintenance: m, submit: p.submitChecked, onRemoved: p.wakeCallbacks, wake: make(chan struct{}, 1), busy: make(chan struct{}, 1),
+	}
 	p.deadLetters = deadLetters{
-		controllerState: state, step: p.step, queue: p.queue, executor: p.executor, noteOutcomes: p.noteOutcomes,
+		controllerState: state, step: p.step, queue: p.queue, executor: p.executor, noteOutcomes: p.noteOutcomes, failureJobs: &p.failureJobs,
 		deciding: map[queue.JobRef]bool{}, uncertain: map[confirmationKey]bool{},
 	}
 }

@@ -131,7 +131,9 @@ type Producer struct {
 	queries     jobQueries
 	requests    jobRequests
 	deadLetters deadLetters
-	unique      uniqueJobs
+	unique      nameLocks
+	table       tableKeeper
+	failureJobs failureJobs
 
 	tracer         *tracing.Tracer      // nil without tracing
 	unreadFailures chan tracing.Failure // see traceFailures
@@ -206,6 +208,8 @@ func (p *Producer) Run(ctx context.Context) error {
 	background.Go(func() { p.orphans.run(tasks) })
 	background.Go(func() { p.room.run(tasks) })
 	background.Go(func() { p.results.run(tasks) })
+	background.Go(func() { p.table.run(tasks) })
+	background.Go(func() { p.failureJobs.run(tasks) })
 	if p.tracer != nil {
 		defer p.recordFailures()()
 	}
@@ -420,6 +424,7 @@ func (p *Producer) act() {
 		}
 		p.controller.Take(p.loop.last, p.events[done])
 	}
+	p.table.observe(p.controller.DeclaredTasks())
 	clear(p.events)
 	p.events = p.events[:0]
 	p.stepping = false

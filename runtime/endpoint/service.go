@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
-	"github.com/workpulling/workpulling/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
@@ -377,10 +376,8 @@ func (p *Producer) fromProducer(
 	for _, message := range messages {
 		c := streamMessage{message: message}
 		if m, ok := message.(protocol.Produced); ok {
-			err := errReservedID
-			if !occurrences.Reserved(m.Job.MessageID) {
-				c.schedule, err = p.scheduleOf(m.Job)
-			}
+			var err error
+			c.schedule, err = p.scheduleOf(m.Job, owner)
 			if err != nil {
 				out.Offer(invalidRefusal(wire.Malformed{Submission: new(m), Err: err}))
 				continue

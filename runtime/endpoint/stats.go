@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/batches"
@@ -33,6 +34,8 @@ type ProducerStats struct {
 	IncompleteBatch   string
 	// BatchesLag says that earlier writes may yet release a final step.
 	BatchesLag bool
+	// FailureJobsMayFollow says that jobs which have ended may yet add the jobs of their failure tasks.
+	FailureJobsMayFollow bool
 	// Intake says whether new jobs are taken and stored jobs are dispatched.
 	Intake delivery.SetIntake
 	// Failure is the terminal failure that this incarnation ended with, nil while it lives.
@@ -137,6 +140,11 @@ func (p *Producer) snapshot() ProducerStats {
 		stats.Phase = delivery.PhaseFailed
 	}
 	stats.OldestBacklogAge = max(p.ages.of(stats.OldestBacklogStoreSeq, now), stats.LongestOverdue)
+	for _, task := range stats.LimitedTasks {
+		stats.OldestBacklogAge = max(stats.OldestBacklogAge, min(p.ages.of(task.NextStoreSeq, now), task.StartableFor))
+	}
+	hasFailureTasks := slices.ContainsFunc(stats.DeclaredTasks.All(), func(task protocol.Task) bool { return task.OnFailure != "" })
+	stats.FailureJobsMayFollow = hasFailureTasks && (stats.DirtyConfirms > 0 || p.failureJobs.pending())
 	stats.QueueAvailable = stats.QueueError == "" && !stats.LoadFailing
 	stats.QueueMessage = stats.QueueError
 	if progress := p.executor.loadProgress.Load(); progress != nil {

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/workpulling/workpulling/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -107,29 +108,31 @@ func (p *Producer) check(s *submission) (err error) {
 	if err := s.entry.Job.Validate(0); err != nil {
 		return err
 	}
-	if occurrences.Reserved(s.entry.Job.MessageID) {
-		return errReservedID
-	}
-	if s.entry.Replaces != nil { // not a repeat, so its options must be valid
-		s.schedule, err = protocol.ParseSchedule(s.entry.Job.Headers, p.options.Clock.Now())
+	if s.schedule, err = p.scheduleOf(s.entry.Job, s.entry.Submitter); err != nil || s.entry.Replaces == nil {
 		return err
 	}
-	s.schedule, err = p.scheduleOf(s.entry.Job)
+	_, err = protocol.ParseSchedule(s.entry.Job.Headers, p.options.Clock.Now()) // not a repeat, so its options must be valid
 	return err
 }
 
-// scheduleOf parses a job's options. It must not run on the loop, because it may ask the queue.
+var errReservedID = fmt.Errorf("%w: ids that start with %s or %s belong to the flow's schedules and failure tasks; choose another",
+	protocol.ErrInvalid, occurrences.Prefix, protocol.FailureJobPrefix)
+
+// scheduleOf checks a job's id, and parses its options. It must not run on the loop, because it may ask the queue.
 //
 // The repeat of a stored job is never refused for its options, because a delay that ended before
 // the job's expiry at first may end after it now.
-func (p *Producer) scheduleOf(job protocol.Job) (*protocol.Schedule, error) {
+func (p *Producer) scheduleOf(job protocol.Job, owner string) (*protocol.Schedule, error) {
+	if occurrences.Reserved(job.MessageID) || protocol.IsFailureJob(job.MessageID) {
+		return nil, errReservedID
+	}
 	if !protocol.HasOptions(job.Headers) {
 		return nil, nil
 	}
 	now := p.options.Clock.Now()
 	schedule, invalid := protocol.ParseSchedule(job.Headers, now)
 	if invalid == nil {
-		return schedule, nil
+		return withUniqueName(schedule, job, owner), nil
 	}
 	if state, err := p.Lookup(context.Background(), job.MessageID); err == nil && Digest(job) == state.Digest {
 		// If the queue forgets the id before the write, the job must not run without its options.
@@ -159,6 +162,14 @@ func (p *Producer) Submit(ctx context.Context, job protocol.Job, digest queue.Di
 // if it gets no credit within CreditWait. If ctx ends first, it fails with ErrUnavailable and may
 // or may not be stored.
 func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answer {
+	replacesLetter := func(s Submission) bool { return s.Replaces != nil && s.Replaces.Status == queue.StatusDeadLettered }
+	if !slices.ContainsFunc(entries, replacesLetter) {
+		return p.submitChecked(ctx, entries, p.check)
+	}
+	p.failureJobs.notify() // the caller may have seen a dead letter before the loop has
+	if err := p.failureJobs.await(ctx); err != nil {
+		return p.submitChecked(ctx, entries, func(*submission) error { return queueError("storing failure jobs", err) })
+	}
 	return p.submitChecked(ctx, entries, p.check)
 }
 

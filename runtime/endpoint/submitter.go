@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,7 +29,7 @@ type submitterHost interface {
 	answerWait() delivery.Now
 	now() delivery.Now
 	post(f func()) bool
-	// expedite may get a token for a replacement that waits for credit.
+	// expedite may get a token for a replacement or a failure job that waits for credit.
 	expedite(s *submission)
 }
 
@@ -93,8 +94,13 @@ func (sb *submitter) enqueue(pending []*submission, wake func(func()) bool) {
 // submit queues submissions, and sends as many as there is credit for.
 func (sb *submitter) submit(submissions []*submission) {
 	if err := sb.host.refusal(); err != nil {
-		refuse(submissions, err)
-		return
+		submissions = slices.DeleteFunc(submissions, func(s *submission) bool {
+			admitted := errors.Is(err, ErrSuspended) && s.isFailureJob()
+			if !admitted {
+				s.reply(Answer{Err: err})
+			}
+			return !admitted
+		})
 	}
 	expires := sb.host.now() + sb.host.creditWait()
 	overdue := expires + sb.host.answerWait()
@@ -105,11 +111,13 @@ func (sb *submitter) submit(submissions []*submission) {
 	sb.unanswered = append(sb.unanswered, submissions...)
 	sb.advance()
 	for _, s := range submissions {
-		if s.entry.Replaces != nil && s.token == 0 && !s.answered {
+		if s.token == 0 && !s.answered && (s.entry.Replaces != nil || s.isFailureJob()) {
 			sb.host.expedite(s)
 		}
 	}
 }
+
+func (s *submission) isFailureJob() bool { return protocol.IsFailureJob(s.entry.Job.MessageID) }
 
 // putFirst gives the next token to a waiting submission.
 func (sb *submitter) putFirst(s *submission) {

@@ -61,8 +61,8 @@ func (h localHost) acknowledge(message protocol.StoredAck) {
 	h.submitted.acknowledged = append(h.submitted.acknowledged, message)
 }
 
-// expedite lets a replacement that unblocks a key pass a full backlog. The Controller takes the jobs
-// before and after the grant at once, so that it grants no second token for the same dead letter.
+// expedite lets a failure job, or a replacement that unblocks a key, pass a full backlog. The Controller takes
+// the jobs before and after the grant at once, so that it grants no second token for the same dead letter.
 func (h localHost) expedite(s *submission) {
 	if !h.live() {
 		return

@@ -147,7 +147,7 @@ func (k *resultKeeper) remove(ctx context.Context, results []queue.ResultInfo, i
 		return nil
 	}
 	forgetAfter := k.queue.window.forgetAfter()
-	if k.queue.batches.Checking() {
+	if k.queue.needsIDs() {
 		forgetAfter = math.MaxInt64
 	}
 	refs := mapped(results, func(r queue.ResultInfo) queue.JobRef { return r.JobRef })

@@ -2,84 +2,126 @@ package endpoint
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
+	"maps"
 	"sync"
 
-	"k8s.io/utils/lru"
-
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// maxUniqueJobs bounds the memory of uniqueJobs to about 10 MB. Forgetting a job costs an extra run.
-const maxUniqueJobs = 20_000
-
-// uniqueJob is the latest job of some content.
-type uniqueJob struct {
-	stored chan struct{} // closed when ref is set
-	ref    queue.JobRef  // zero if no new job was stored
-}
-
-func (j *uniqueJob) storeWith(store func() queue.JobRef) {
-	defer close(j.stored)
-	j.ref = store()
-}
-
-// uniqueJobs remembers the latest job of each recently submitted content.
-type uniqueJobs struct {
-	mu     sync.Mutex
-	latest *lru.Cache // from queue.Digest to *uniqueJob
-}
-
-// succeed makes a new job the latest, unless there is one other than previous, which it then returns.
-func (u *uniqueJobs) succeed(content queue.Digest, previous *uniqueJob) (latest *uniqueJob, isNew bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if found, ok := u.latest.Get(content); ok && found != previous {
-		return found.(*uniqueJob), false
+// UniqueName returns the protocol.Schedule.Unique of a job, or 0 if it is not unique. The result is
+// stored, so it must not change between releases.
+func UniqueName(job protocol.Job, owner string) protocol.KeyHash {
+	option := protocol.UniqueOf(job.Headers)
+	if option == "" {
+		return 0
 	}
-	latest = &uniqueJob{stored: make(chan struct{})}
-	u.latest.Add(content, latest)
-	return latest, true
-}
-
-// MergeOrStore returns the latest job of some content if it cannot have started before this call.
-// Otherwise it calls store, which returns the job if it is new, and returns the zero value.
-// A call waits only for the stores of equal content.
-func (p *Producer) MergeOrStore(ctx context.Context, content queue.Digest, store func() queue.JobRef) (merged queue.JobRef, err error) {
-	var previous *uniqueJob
-	for {
-		job, isNew := p.unique.succeed(content, previous)
-		if isNew {
-			job.storeWith(store)
-			return queue.JobRef{}, nil
-		}
-		select {
-		case <-job.stored:
-		case <-ctx.Done():
-			return queue.JobRef{}, ctx.Err()
-		}
-		if p.undelivered(ctx, job.ref) {
-			return job.ref, nil
-		}
-		previous = job
+	content := protocol.Job{Headers: map[string]string{}}
+	if option == "true" {
+		content.Payload = protocol.Canonical(job.Payload)
+		maps.Copy(content.Headers, job.Headers)
+		maps.DeleteFunc(content.Headers, func(name, _ string) bool { return !tellsUniqueJobsApart(name) })
+		content.Headers[protocol.HeaderKey] = protocol.KeyOf(job.Headers)
 	}
+	// No job's header has these names.
+	content.Headers["Option"] = option
+	content.Headers["Owner"] = owner
+	content.Headers["Task"] = cloudevents.TypeOf(job.Headers)
+	digest := Digest(content)
+	return protocol.KeyHash(max(binary.BigEndian.Uint64(digest[:]), 1))
 }
 
-// undelivered reports whether a job waits, and no producer had delivered it when the call began.
-func (p *Producer) undelivered(ctx context.Context, ref queue.JobRef) bool {
-	var epoch queue.Epoch
-	var waits bool
-	err := p.loop.call(ctx, func() {
-		if p.live() {
-			epoch, waits = p.controller.Undelivered(ref)
-		}
-	})
-	if err != nil || !waits {
+// tellsUniqueJobsApart reports whether a header is content, such as the subject of a CloudEvent.
+func tellsUniqueJobsApart(header string) bool {
+	switch header {
+	case protocol.HeaderContentType, cloudevents.TypeHeader, protocol.HeaderCloudEvent + "id", protocol.HeaderCloudEvent + "specversion":
 		return false
 	}
-	if !p.options.Shared {
-		return true
+	return protocol.OptionOf(header) == ""
+}
+
+// withUniqueName adds its UniqueName to a job's schedule, which may be nil.
+func withUniqueName(schedule *protocol.Schedule, job protocol.Job, owner string) *protocol.Schedule {
+	name := UniqueName(job, owner)
+	if name == 0 {
+		return schedule
 	}
-	// A successor may have started the job, and a merge writes nothing that the epoch could fence.
+	if schedule == nil {
+		schedule = &protocol.Schedule{}
+	}
+	schedule.Unique = name
+	return schedule
+}
+
+// nameLocks serializes the submissions of each unique name.
+type nameLocks struct {
+	mu    sync.Mutex
+	locks map[protocol.KeyHash]*nameLock
+}
+
+type nameLock struct {
+	held  chan struct{} // has one element while it is locked
+	users int
+}
+
+// LockUnique waits until no other caller has locked a unique name.
+func (p *Producer) LockUnique(ctx context.Context, name protocol.KeyHash) (unlock func(), _ error) {
+	n := &p.unique
+	n.mu.Lock()
+	lock := n.locks[name]
+	if lock == nil {
+		lock = &nameLock{held: make(chan struct{}, 1)}
+		n.locks[name] = lock
+	}
+	lock.users++
+	n.mu.Unlock()
+	leave := func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if lock.users--; lock.users == 0 {
+			delete(n.locks, name)
+		}
+	}
+	select {
+	case lock.held <- struct{}{}:
+		return func() {
+			<-lock.held
+			leave()
+		}, nil
+	case <-ctx.Done():
+		leave()
+		return nil, errors.Join(ErrUnavailable, ctx.Err())
+	}
+}
+
+// WaitingUnique returns the job of a unique name that a submission can merge into, with its payload.
+func (p *Producer) WaitingUnique(ctx context.Context, name protocol.KeyHash) (waiting delivery.WaitingUnique, found bool, err error) {
+	err = p.queries.whileRunning(ctx, func() { waiting, found = p.controller.WaitingUnique(name) })
+	if err != nil || !found || waiting.Job.Payload != nil {
+		return waiting, found, err
+	}
+	waiting.Job, err = p.ReadJob(ctx, waiting.StoreSeq)
+	if errors.Is(err, ErrNotFound) || errors.As(err, new(*queue.DamagedError)) {
+		return waiting, false, nil
+	}
+	return waiting, err == nil, err
+}
+
+// CheckOwner returns ErrUnavailable if another producer may have loaded the queue after an epoch.
+func (p *Producer) CheckOwner(ctx context.Context, epoch queue.Epoch) error {
+	if !p.options.Shared {
+		return nil
+	}
 	owner, err := p.queue.Owner(ctx)
-	return err == nil && owner == queue.Owner{Epoch: epoch, Address: p.options.Owner}
+	if err == nil && owner != (queue.Owner{Epoch: epoch, Address: p.options.Owner}) {
+		err = errors.New("another producer has taken the queue over")
+	}
+	if err != nil {
+		return errors.Join(ErrUnavailable, err)
+	}
+	return nil
 }

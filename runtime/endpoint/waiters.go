@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -32,6 +33,8 @@ func (w waiters) settle(a delivery.JobSettled) {
 	result := waitResult{settled: Settled{DeadLettered: a.DeadLettered, Reason: a.Reason, Cancelled: a.Cancelled}}
 	if a.Forgotten {
 		result.err = ErrNotFound
+	} else if a.Merged {
+		result.err = errMoved
 	}
 	for _, waiter := range w[a.Ref] {
 		waiter <- result
@@ -62,6 +65,19 @@ func (w waiters) remove(ref queue.JobRef, waiter chan waitResult) {
 // ErrNotFound if the job is unknown or already compacted. It returns ErrUnavailable if this
 // producer stops or fails first; the job remains stored.
 func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) {
+	for {
+		settled, err := p.waitForSequence(ctx, &ref)
+		if !errors.Is(err, errMoved) {
+			return settled, err
+		}
+	}
+}
+
+var errMoved = errors.New("the job goes on under another sequence")
+
+// waitForSequence is Wait, but returns errMoved after a merge. If it knows the new sequence, it sets that.
+func (p *Producer) waitForSequence(ctx context.Context, current *queue.JobRef) (Settled, error) {
+	ref := *current
 	waiter := make(chan waitResult, 1)
 	if err := p.loop.call(ctx, func() { p.addWaiter(ref, waiter) }); err != nil {
 		return Settled{}, err
@@ -80,6 +96,9 @@ func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) 
 		return Settled{DeadLettered: true, Reason: "dropped"}, nil
 	case state.Status == queue.StatusCancelled:
 		return Settled{Cancelled: true}, nil
+	case state.StoreSeq > ref.StoreSeq:
+		current.StoreSeq = state.StoreSeq
+		return Settled{}, errMoved
 	}
 	select {
 	case v := <-waiter:

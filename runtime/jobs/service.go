@@ -32,9 +32,9 @@ type Service struct {
 // Capabilities returns the names of the optional features of the producer and its queue.
 func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	capabilities, err := s.Producer.Capabilities(ctx)
-	names := append(capabilities.Names(), canUnique)
+	names := capabilities.Names()
 	if capabilities == protocol.AllCapabilities {
-		names = append(names, CanReplace, canReplaceByID, CanBatch, CanResume, CanFanOut)
+		names = append(names, canUnique, CanNameUnique, CanReplace, canReplaceByID, CanBatch, CanResume, CanFanOut)
 	}
 	return names, err
 }

@@ -27,8 +27,6 @@ type Request struct {
 	MustAcknowledge bool
 	// OnlySequence, unless 0, makes Replace refuse a job unless the one with its id has this sequence.
 	OnlySequence int64
-	// Unique merges a single job into an equal one that waits. It excludes Submission.
-	Unique bool
 	// FinalStep makes a single job wait for the batch of Submission instead of joining it.
 	FinalStep bool
 }
@@ -80,7 +78,8 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 		all[n] = &entries[n]
 		all[n].digest = endpoint.Digest(entries[n].Job)
 	}
-	if r.Unique {
+	alone := len(all) == 1 && r.Name == "" && !r.Replace
+	if alone && protocol.UniqueOf(all[0].Job.Headers) != "" {
 		s.submitUnique(ctx, r, all[0])
 		return
 	}

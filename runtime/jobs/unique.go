@@ -1,19 +1,25 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
+	"time"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// canUnique is the capability of a producer that merges unique jobs.
-const canUnique = "unique"
+// canUnique is the capability of a producer that merges unique jobs. With CanNameUnique they can have names.
+const (
+	canUnique     = "unique"
+	CanNameUnique = "unique-names"
+)
 
 // SubmitUniqueJob implements pb.UniqueJobsServer.
 func (s *Server) SubmitUniqueJob(ctx context.Context, r *pb.SubmitUniqueJobRequest) (*pb.SubmitUniqueJobResponse, error) {
@@ -22,52 +28,131 @@ func (s *Server) SubmitUniqueJob(ctx context.Context, r *pb.SubmitUniqueJobReque
 		return nil, err
 	}
 	job := protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()}
+	if protocol.UniqueOf(job.Headers) == "" {
+		job.Headers = map[string]string{}
+		maps.Copy(job.Headers, r.GetHeaders())
+		job.Headers[protocol.HeaderUnique] = "true"
+	}
 	entries := []Entry{{Job: job, Err: job.Validate(0)}}
-	service.Submit(ctx, Request{Unique: true, MustAcknowledge: true}, entries)
+	service.Submit(ctx, Request{MustAcknowledge: true}, entries)
 	e := &entries[0]
 	e.Acknowledge()
 	return &pb.SubmitUniqueJobResponse{MessageId: e.Job.MessageID, Sequence: e.Stored.StoreSeq, Verdict: pb.StoreVerdict(e.Stored.Verdict)}, refusalOf(e.Err)
 }
 
-// submitUnique stores a job, unless an equal one of the caller waits that no worker has received. The
-// entry then takes that job's id, and the verdict of a repeat.
+// submitUnique stores a job, unless one of its name waits. The entry then takes that job's id and the
+// verdict of a repeat, and the job takes the entry's content.
 func (s Service) submitUnique(ctx context.Context, r Request, e *Entry) {
-	if e.Err != nil {
+	schedule, err := uniqueSchedule(e.Job, s.Producer.Now())
+	if e.Err = cmp.Or(e.Err, err); e.Err != nil {
 		return
 	}
-	content, err := uniqueContent(r.Owner, e.Job)
-	if err != nil {
-		e.Err = err
+	schedule.Unique = endpoint.UniqueName(e.Job, r.Owner)
+	unlock, err := s.Producer.LockUnique(ctx, schedule.Unique)
+	if e.Err = err; err != nil {
 		return
 	}
-	merged, err := s.Producer.MergeOrStore(ctx, content, func() queue.JobRef {
-		s.store(ctx, &r, []*Entry{e})
-		if e.Err != nil || e.Stored.Verdict != protocol.StoredNew { // the job of a repeat may have another owner or delay
-			return queue.JobRef{}
+	var unfenced queue.Epoch
+	pause := backoff.Exponential{Initial: time.Millisecond, Max: 256 * time.Millisecond}
+	for again := true; again; {
+		unfenced, again = s.mergeOrStore(ctx, r, e, schedule)
+		if again && !pause.Wait(ctx) {
+			e.Err = errors.Join(endpoint.ErrUnavailable, context.Cause(ctx))
+			break
 		}
-		return queue.JobRef{MessageID: e.Stored.MessageID, StoreSeq: e.Stored.StoreSeq}
-	})
-	if err != nil {
-		e.Err = err
-	} else if merged.StoreSeq != 0 {
-		e.Job.MessageID = merged.MessageID
-		s.applyVerdict(ctx, &r, e, protocol.Stored{MessageID: merged.MessageID, StoreSeq: merged.StoreSeq, Verdict: protocol.AlreadyStored})
+	}
+	unlock()
+	if unfenced != 0 { // a successor may have started the job
+		e.Err = s.Producer.CheckOwner(ctx, unfenced)
 	}
 }
 
-// uniqueContent hashes what makes two unique jobs equal: the owner, the delay, and the digest without
-// the event's id.
-func uniqueContent(owner string, job protocol.Job) (queue.Digest, error) {
-	var delay string
-	for name, value := range job.Headers {
-		switch option := protocol.OptionOf(name); option {
-		case protocol.HeaderDelay:
-			delay = value
-		case protocol.HeaderNotBefore, protocol.HeaderExpires:
-			return queue.Digest{}, fmt.Errorf("%w: a unique job can have a delay, but not the option %s", protocol.ErrInvalid, option)
+// uniqueSchedule refuses the options that a merge could not keep.
+func uniqueSchedule(job protocol.Job, now time.Time) (protocol.Schedule, error) {
+	for name := range job.Headers {
+		if option := protocol.OptionOf(name); option == protocol.HeaderNotBefore || option == protocol.HeaderExpires {
+			return protocol.Schedule{}, fmt.Errorf("%w: a unique job can have a delay, but not the option %s", protocol.ErrInvalid, option)
 		}
 	}
+	schedule, err := protocol.ParseSchedule(job.Headers, now)
+	return *cmp.Or(schedule, &protocol.Schedule{}), err
+}
+
+// mergeOrStore answers an entry, or asks to be called again because the waiting job is changing. If it
+// answers without a write, it returns the epoch in which that holds.
+func (s Service) mergeOrStore(ctx context.Context, r Request, e *Entry, schedule protocol.Schedule) (unfenced queue.Epoch, again bool) {
+	waiting, found, err := s.Producer.WaitingUnique(ctx, schedule.Unique)
+	if e.Err = err; err != nil {
+		return 0, false
+	}
+	if !found {
+		if s.store(ctx, &r, []*Entry{e}); e.Stored.Verdict == protocol.BodyMismatch {
+			s.answerRepeat(ctx, r, e, schedule.Unique)
+		}
+		return 0, false
+	}
+	merged := Entry{Job: withIDOf(waiting.Job, e.Job)}
+	merged.digest = endpoint.Digest(merged.Job)
+	startsInTime := !waiting.NotBefore.After(schedule.NotBefore)
+	if waiting.Undelivered && startsInTime && merged.digest == endpoint.Digest(waiting.Job) {
+		e.Job.MessageID = waiting.Job.MessageID
+		s.applyVerdict(ctx, &r, e, protocol.Stored{MessageID: e.Job.MessageID, StoreSeq: waiting.StoreSeq, Verdict: protocol.AlreadyStored})
+		return waiting.Epoch, false
+	}
+	// The late repeat of a call must not undo a newer one.
+	if s.answerRepeat(ctx, r, e, schedule.Unique) {
+		return 0, false
+	}
+	merged.Plan = ReplacementPlan{
+		Replaces: &protocol.Replacement{StoreSeq: waiting.StoreSeq, Status: queue.StatusStored, Merge: true}, made: true, found: waiting.StoreSeq,
+	}
+	s.store(ctx, &r, []*Entry{&merged})
+	startedMeanwhile := merged.Known() && merged.Stored.Verdict != protocol.StoredNew
+	if startedMeanwhile || merged.Plan.outdated(merged.Stored, merged.Err) {
+		merged.Acknowledge()
+		return 0, true
+	}
+	if *e = merged; e.Err == nil {
+		e.Stored.Verdict = protocol.AlreadyStored
+	}
+	return 0, false
+}
+
+// answerRepeat answers an entry whose id is known, and reports whether it is. A job of the same name
+// counts as equal, because a merge may have changed its content.
+func (s Service) answerRepeat(ctx context.Context, r Request, e *Entry, name protocol.KeyHash) (known bool) {
+	job, err := s.Producer.Inspect(ctx, e.Job.MessageID)
+	if errors.Is(err, endpoint.ErrNotFound) {
+		return false
+	}
+	if e.Err = err; err != nil {
+		return true
+	}
+	if !job.Accepted && job.Digest == e.digest { // an ordinary repeat acknowledges it
+		s.store(ctx, &r, []*Entry{e})
+		return true
+	}
+	stored := protocol.Stored{MessageID: job.MessageID, StoreSeq: job.StoreSeq, Verdict: protocol.AlreadyDeadLettered}
+	switch {
+	case job.Schedule.Unique != name && job.Digest != e.digest:
+		stored.Verdict = protocol.BodyMismatch
+	case job.Status == queue.StatusStored:
+		stored.Verdict = protocol.AlreadyStored
+	case job.Status == queue.StatusConfirmed:
+		stored.Verdict = protocol.AlreadyConfirmed
+	}
+	s.applyVerdict(ctx, &r, e, stored)
+	return true
+}
+
+// withIDOf returns a job with the id of another, also among its CloudEvents attributes.
+func withIDOf(other, job protocol.Job) protocol.Job {
+	job.MessageID = other.MessageID
 	job.Headers = maps.Clone(job.Headers)
-	delete(job.Headers, protocol.HeaderCloudEvent+"id")
-	return sha256.Sum256(fmt.Appendf(nil, "%q %q %x", owner, delay, endpoint.Digest(job))), nil
+	for _, name := range []string{protocol.HeaderCloudEvent + "id", protocol.HeaderCloudEvent + "source"} {
+		if value, ok := other.Headers[name]; ok {
+			job.Headers[name] = value
+		}
+	}
+	return job
 }

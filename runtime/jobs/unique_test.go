@@ -1,10 +1,13 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -53,8 +56,10 @@ func memoryQueue(t *testing.T) *memory.Queue {
 
 func submitUnique(t *testing.T, p *endpoint.Producer, account string, job protocol.Job) Entry {
 	t.Helper()
+	job.Headers = maps.Collect(maps.All(job.Headers))
+	job.Headers[protocol.HeaderUnique] = cmp.Or(job.Headers[protocol.HeaderUnique], "true")
 	entries := []Entry{{Job: job}}
-	serviceFor(t, p, account, transport.VerbCreate).Submit(t.Context(), Request{Unique: true}, entries)
+	serviceFor(t, p, account, transport.VerbCreate).Submit(t.Context(), Request{}, entries)
 	entries[0].Acknowledge()
 	return entries[0]
 }
@@ -88,7 +93,7 @@ type uniqueWorld struct {
 
 	mu        sync.Mutex
 	calls     []uniqueCall
-	firstRuns map[string]uniqueCall
+	lastRuns  map[string]uniqueCall
 	cancelled map[string]int64 // when the cancellation was answered, or 0
 }
 
@@ -121,9 +126,7 @@ func (w *uniqueWorld) startWorker(t *testing.T, uid string) (stop func()) {
 func (w *uniqueWorld) handle(ctx context.Context, d protocol.Delivery) endpoint.Result {
 	run := uniqueCall{began: w.clock.Add(1), id: d.Job.MessageID, content: d.Job.MessageID[:1] + string(d.Job.Payload)}
 	w.mu.Lock()
-	if _, ok := w.firstRuns[run.id]; !ok {
-		w.firstRuns[run.id] = run
-	}
+	w.lastRuns[run.id] = run
 	w.mu.Unlock()
 	select {
 	case <-time.After(time.Duration(run.began%5) * 30 * time.Millisecond):
@@ -156,30 +159,47 @@ func (w *uniqueWorld) call(t *testing.T, random *rand.Rand) {
 	if !cancels || repeated {
 		return
 	}
-	if _, err := w.producer.Load().Cancel(t.Context(), queue.JobRef{MessageID: id, StoreSeq: e.Stored.StoreSeq}, ""); err == nil {
+	done, err := w.producer.Load().Cancel(t.Context(), queue.JobRef{MessageID: id, StoreSeq: e.Stored.StoreSeq}, "")
+	if err == nil && done.Status == queue.StatusCancelled {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.cancelled[id] = w.clock.Add(1)
 	}
 }
 
+// cancelledLater reports whether a job was cancelled that may have superseded the call's.
+func (w *uniqueWorld) cancelledLater(call uniqueCall) bool {
+	return slices.ContainsFunc(w.calls, func(other uniqueCall) bool {
+		return other.content == call.content && w.cancelled[other.id] > call.began
+	})
+}
+
+func (w *uniqueWorld) ranAfter(call uniqueCall) bool {
+	for _, run := range w.lastRuns {
+		if run.content == call.content && run.began > call.began {
+			return true
+		}
+	}
+	return false
+}
+
 func (w *uniqueWorld) check(t *testing.T) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, call := range w.calls {
-		run, ran := w.firstRuns[call.id]
+		run, ran := w.lastRuns[call.id]
 		cancelledAt, cancelled := w.cancelled[call.id]
 		switch {
 		case cancelledAt != 0 && cancelledAt < call.began:
 			t.Errorf("%+v got a job that was cancelled at %d", call, cancelledAt)
-		case !ran && !cancelled:
-			t.Errorf("%+v got a job that never ran", call)
-		case ran && (run.began < call.began || run.content != call.content):
+		case !cancelled && !w.ranAfter(call) && !w.cancelledLater(call):
+			t.Errorf("%+v was followed by no run", call)
+		case ran && run.content != call.content:
 			t.Errorf("%+v got a job that ran as %+v", call, run)
 		}
 	}
-	if len(w.firstRuns) > len(w.calls)*3/4 {
-		t.Errorf("%d calls made %d jobs, so few were merged", len(w.calls), len(w.firstRuns))
+	if len(w.lastRuns) > len(w.calls)*3/4 {
+		t.Errorf("%d calls made %d jobs, so few were merged", len(w.calls), len(w.lastRuns))
 	}
 }
 
@@ -187,7 +207,7 @@ func TestEveryUniqueCallIsFollowedByARun(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			testkit.Synctest(t, func(t *testing.T) {
-				w := &uniqueWorld{queue: &unsureQueue{Queue: memoryQueue(t)}, firstRuns: map[string]uniqueCall{}, cancelled: map[string]int64{}}
+				w := &uniqueWorld{queue: &unsureQueue{Queue: memoryQueue(t)}, lastRuns: map[string]uniqueCall{}, cancelled: map[string]int64{}}
 				stopProducer, stopWorker := w.startProducer(t), w.startWorker(t, "first")
 				w.startWorker(t, "steady")
 				var callers sync.WaitGroup
@@ -230,7 +250,7 @@ func TestUniqueJobsMergeBehindALargeBacklog(t *testing.T) {
 		start(t, p.Run)
 		for n := range 300 {
 			id := fmt.Sprint(n)
-			wantAnswer(t, p, keyedJob(id, "", fmt.Sprintf("%8192d", n)), id)
+			wantAnswer(t, p, keyedJob(id, "", fmt.Sprintf("x%8192d", n)), id)
 		}
 		for _, key := range []string{"", "key"} {
 			wantAnswer(t, p, keyedJob("first"+key, key, "7"), "first"+key)
@@ -246,41 +266,91 @@ func TestASlowUniqueStoreHoldsUpOnlyEqualCalls(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		p := endpoint.NewProducer(producerOptions(memoryQueue(t)))
 		start(t, p.Run)
-		slow := keyedJob("slow", "", "7")
-		content, err := uniqueContent("ana", slow)
+		slow := namedJob("slow", "7", "x")
+		name := endpoint.UniqueName(slow, serviceFor(t, p, "ana", transport.VerbCreate).Caller.Owner())
+		unlock, err := p.LockUnique(t.Context(), name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		stopStore := start(t, func(ctx context.Context) error {
-			_, err := p.MergeOrStore(ctx, content, func() queue.JobRef {
-				<-ctx.Done()
-				return queue.JobRef{}
-			})
-			return err
-		})
-		synctest.Wait()
-		wantAnswer(t, p, keyedJob("other", "", "8"), "other")
+		wantAnswer(t, p, namedJob("other", "8", "x"), "other")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := p.MergeOrStore(ctx, content, nil); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("an equal call ended with %v, want its context's error", err)
+		entries := []Entry{{Job: slow}}
+		if serviceFor(t, p, "ana", transport.VerbCreate).Submit(ctx, Request{}, entries); !errors.Is(entries[0].Err, context.DeadlineExceeded) {
+			t.Errorf("an equal call ended with %v, want its context's error", entries[0].Err)
 		}
-		stopStore()
+		unlock()
 		wantAnswer(t, p, slow, "slow")
 	})
 }
 
-func TestOldUniqueJobsAreForgotten(t *testing.T) {
-	testkit.Synctest(t, func(t *testing.T) {
-		p := endpoint.NewProducer(producerOptions(memoryQueue(t)))
-		start(t, p.Run)
-		wantAnswer(t, p, keyedJob("first", "", "7"), "first")
-		for n := range 20_000 {
-			if _, err := p.MergeOrStore(t.Context(), queue.Digest{byte(n), byte(n >> 8)}, func() queue.JobRef { return queue.JobRef{} }); err != nil {
-				t.Fatal(err)
-			}
+func namedJob(id, name, payload string, headers ...string) protocol.Job {
+	job := protocol.Job{MessageID: id, Payload: []byte(payload), Headers: map[string]string{protocol.HeaderUnique: protocol.UniqueNamePrefix + name}}
+	for pair := range slices.Chunk(headers, 2) {
+		job.Headers[pair[0]] = pair[1]
+	}
+	return job
+}
+
+func TestWhatAUniqueNameCovers(t *testing.T) {
+	job := func(option, payload string, headers ...string) protocol.Job {
+		return namedJob("id", "", payload, append(headers, protocol.HeaderUnique, option)...)
+	}
+	const object = `{"a":1,"b":9007199254740993}`
+	for what, c := range map[string]struct {
+		first, second protocol.Job
+		equal         bool
+	}{
+		"the form of JSON":    {job("true", object), job("true", `{ "b": 9007199254740993, "\u0061": 1.0 }`), true},
+		"a large integer":     {job("true", object), job("true", `{"a":1,"b":9007199254740992}`), false},
+		"the key":             {job("true", object), job("true", object, protocol.HeaderKey, "tenant"), false},
+		"the key's spelling":  {job("true", object, "ce-workpullingkey", "k"), job("true", object, protocol.HeaderKey, "k"), true},
+		"other options":       {job("true", object), job("true", object, protocol.HeaderDelay, "5", protocol.HeaderPriority, "low"), true},
+		"a named job's rest":  {job("name=x", "1"), job("name=x", "2", protocol.HeaderKey, "k"), true},
+		"a named job's task":  {job("name=x", "1"), job("name=x", "1", "ce-type", "other"), false},
+		"a name that is true": {job("true", object), job("name=true", object), false},
+	} {
+		if equal := endpoint.UniqueName(c.first, "ana") == endpoint.UniqueName(c.second, "ana"); equal != c.equal {
+			t.Errorf("%s: the names are equal: %t", what, equal)
 		}
-		wantAnswer(t, p, keyedJob("second", "", "7"), "second")
+		if endpoint.UniqueName(c.first, "ana") == endpoint.UniqueName(c.first, "bob") {
+			t.Errorf("%s: two owners share a name", what)
+		}
+	}
+}
+
+func TestANameHasOneWaitingJobAcrossRestarts(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		q := memoryQueue(t)
+		p := endpoint.NewProducer(producerOptions(q))
+		stop := start(t, p.Run)
+		synctest.Wait()
+		wantAnswer(t, p, namedJob("first", "7", "draft", protocol.HeaderDelay, "1h"), "first")
+		due := time.Now().Add(time.Hour)
+		stop()
+		p = endpoint.NewProducer(producerOptions(q))
+		start(t, p.Run)
+		synctest.Wait()
+		waited := make(chan endpoint.Settled, 1)
+		go func() {
+			settled, _ := p.Wait(t.Context(), queue.JobRef{MessageID: "first", StoreSeq: 1})
+			waited <- settled
+		}()
+		<-time.After(time.Minute)
+		wantAnswer(t, p, namedJob("second", "7", "final", protocol.HeaderDelay, "1h"), "first")
+		wantAnswer(t, p, namedJob("first", "7", "draft", protocol.HeaderDelay, "1h"), "first")
+		synctest.Wait()
+
+		details, _ := p.Inspect(t.Context(), "first")
+		job, _ := p.ReadJob(t.Context(), details.StoreSeq)
+		stats, _ := p.Stats(t.Context())
+		got := []any{string(job.Payload), details.Schedule.NotBefore.Equal(due), details.Schedule.Place, stats.Jobs.Scheduled, stats.Cancelled, len(waited)}
+		if want := []any{"final", true, int64(1), 1, uint64(0), 0}; !slices.Equal(got, want) {
+			t.Errorf("payload, first start, place, waiting jobs, cancellations, ended waits: %v, want %v", got, want)
+		}
+		if _, err := p.Cancel(t.Context(), details.JobRef, ""); err != nil || !(<-waited).Cancelled {
+			t.Errorf("the wait did not follow the job to its cancellation: %v", err)
+		}
 	})
 }
 

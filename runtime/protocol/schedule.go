@@ -43,9 +43,12 @@ type Schedule struct {
 	Priority Priority
 	// Key groups jobs, such as those of one tenant. Keys take turns.
 	Key string
-	// Place, unless 0, is the store sequence at which the job stands in the order of its key. No header
+	// Place, unless 0, is the store sequence at which the job stands in the order of its key and its name. No header
 	// sets it: a job inherits it from the one that it replaces.
 	Place int64
+	// Unique, unless 0, stands for the name of a unique job. The producer computes it, because it
+	// covers the job's owner.
+	Unique KeyHash
 }
 
 // Replacement names an earlier job whose id a submission takes over.
@@ -55,13 +58,16 @@ type Replacement struct {
 	Status   string
 	// Place is the Schedule.Place of the new job if its key is strict.
 	Place int64
+	// Merge marks a newer call of a unique job that waits. The new job keeps that one's place and the
+	// earlier start, and the callers who wait for it go on waiting.
+	Merge bool
 	// Audit, unless empty, is the text of an audit line.
 	Audit string
 }
 
 // IsZero reports whether no option is set.
 func (s Schedule) IsZero() bool {
-	return s.NotBefore.IsZero() && s.Expires.IsZero() && s.Priority == PriorityNormal && s.Key == ""
+	return s.NotBefore.IsZero() && s.Expires.IsZero() && s.Priority == PriorityNormal && s.Key == "" && s.Unique == 0
 }
 
 // KeyHash stands for a key in memory, so that a job's cost does not depend on the key's length.

@@ -21,6 +21,7 @@ const (
 	optionExpires
 	optionPriority
 	optionKey
+	optionUnique
 )
 
 // options are the two spellings of each option.
@@ -30,6 +31,7 @@ var options = [...]struct{ header, extension string }{
 	optionExpires:   {HeaderExpires, "ce-workpullingexpires"},
 	optionPriority:  {HeaderPriority, "ce-workpullingpriority"},
 	optionKey:       {HeaderKey, "ce-workpullingkey"},
+	optionUnique:    {HeaderUnique, "ce-workpullingunique"},
 }
 
 // OptionOf returns the Header constant of the scheduling option that a key of Job.Headers names in
@@ -57,6 +59,14 @@ func HasOptions(headers map[string]string) bool {
 // KeyOf returns a job's key, or "" if it has none.
 func KeyOf(headers map[string]string) string { return optionIn(headers, optionKey).value }
 
+// UniqueOf returns the value of a job's HeaderUnique, or "" if the job is not unique.
+func UniqueOf(headers map[string]string) string {
+	if value := optionIn(headers, optionUnique).value; value != "false" {
+		return value
+	}
+	return ""
+}
+
 // PriorityOf returns a job's priority, which is normal unless a valid option says otherwise.
 func PriorityOf(headers map[string]string) Priority {
 	priority, _ := parsePriority(optionIn(headers, optionPriority).value)
@@ -65,7 +75,7 @@ func PriorityOf(headers map[string]string) Priority {
 
 // ParseSchedule returns the scheduling options in a job's headers, or nil if they ask for nothing.
 // Durations count from now, and times may lie in the past. An error wraps ErrInvalid and names the
-// header.
+// header. HeaderUnique is only checked; see Schedule.Unique.
 //
 // A key that differs from an option's by a typing error is refused. Any other key is the
 // submitter's own, even if it begins with "workpulling".
@@ -109,10 +119,23 @@ func ParseSchedule(headers map[string]string, now time.Time) (*Schedule, error) 
 			return nil, err
 		}
 	}
+	if err := checkUnique(optionIn(headers, optionUnique)); err != nil {
+		return nil, err
+	}
 	if s.IsZero() {
 		return nil, nil
 	}
 	return &s, nil
+}
+
+func checkUnique(unique option) error {
+	if name, isNamed := strings.CutPrefix(unique.value, UniqueNamePrefix); isNamed {
+		return CheckID("the name in the option "+unique.name, name)
+	}
+	if unique.given() && unique.value != "true" && unique.value != "false" {
+		return unique.invalid(errUnique)
+	}
+	return nil
 }
 
 // option is an option as a job spells it. The zero value is an absent one.
@@ -187,6 +210,7 @@ var (
 	errExpiry   = errors.New("must be an RFC 3339 time after 1970, such as 2026-01-31T12:00:00Z, or a positive duration, such as 90 or 2h")
 	errTooLate  = errors.New("must be at most 3650 days ahead")
 	errPriority = errors.New("must be high, normal or low")
+	errUnique   = errors.New("must be true, false, or name= and a name, such as name=article-7")
 )
 
 // rfc3339 captures the time up to its minutes, the seconds, nine digits of the fraction, the further

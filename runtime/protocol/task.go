@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 )
 
 // Bounds of a TaskTable.
@@ -12,6 +13,12 @@ const (
 	MaxLimitedTasks   = 255
 	MaxTaskTableBytes = 64 << 10
 )
+
+// FailureJobPrefix starts the id of each job of a Task.OnFailure. No submitter can use it.
+const FailureJobPrefix = "||failure|"
+
+// IsFailureJob reports whether an id is that of a job of a Task.OnFailure.
+func IsFailureJob(id string) bool { return strings.HasPrefix(id, FailureJobPrefix) }
 
 // Task is what a worker declares about the jobs of one CloudEvents type. A zero field sets no limit.
 type Task struct {
@@ -115,6 +122,14 @@ func (t *TaskTable) Validate() error {
 		return errTaskTableSize
 	}
 	return nil
+}
+
+// All returns the tasks of a table that may be nil.
+func (t *TaskTable) All() []Task {
+	if t == nil {
+		return nil
+	}
+	return t.Tasks
 }
 
 // Equal reports whether two tables, which may be nil, list the same tasks in the same order.

@@ -92,7 +92,7 @@ type Callback struct {
 	// Number ascends in the order of the outcomes, from 1, and is never reused.
 	Number int64
 	JobRef
-	// Status is StatusConfirmed, StatusDeadLettered, StatusCancelled or StatusBatchCompleted.
+	// Status is StatusConfirmed, StatusDeadLettered, StatusCancelled, StatusBatchCompleted or StatusFailureJob.
 	Status   string
 	Attempts int
 	Reason   string
@@ -104,3 +104,7 @@ type Callback struct {
 // StatusBatchCompleted marks the Callback of a batch of jobs. Its MessageID is the batch's id, its
 // StoreSeq that of one of the jobs, and its Reason the batch's counts in JSON.
 const StatusBatchCompleted = "batch-completed"
+
+// StatusFailureJob marks a Callback that asks the producer itself for a copy of a dead letter, as a job of the
+// task in Type. No receiver gets it.
+const StatusFailureJob = "failure-job"

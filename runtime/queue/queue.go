@@ -113,6 +113,9 @@ type Batch struct {
 	// Callbacks adds a Callback for each job that this batch confirms, dead-letters or settles as
 	// cancelled. It needs a FeatureQueue.
 	Callbacks bool
+	// FailureTasks adds a Callback with StatusFailureJob for each job that this batch dead-letters, if its type
+	// is a key and it is no failure job itself. The value becomes the Type. The caller must never change the map.
+	FailureTasks map[string]string
 	// Workers replaces the recorded worker incarnations (State.Workers), unless it is nil. An empty list records that there are none.
 	// It is a hint for the next Load, never authority; a volatile queue may forget it.
 	Workers []protocol.Incarnation
@@ -142,7 +145,7 @@ type Row struct {
 	Attempts     int
 	Uncounted    int
 	StoredAt     time.Time // wall clock of the writer, for people and for oldest-age figures only
-	// Schedule keeps its Key and Priority for as long as the id is remembered. Its times are cleared
+	// Schedule keeps its Key, Priority and Unique for as long as the id is remembered. Its times are cleared
 	// when the job is redriven or settled.
 	Schedule protocol.Schedule
 	// CancelRequested is set by a Cancel that is not final.

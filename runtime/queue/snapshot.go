@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -101,7 +102,7 @@ func (r *Record) Validate(previous, cursor int64) error {
 		return invalid("the type may have %d bytes and the worker %d", protocol.MaxKeyBytes, protocol.MaxIDBytes)
 	case r.CancelRequested && r.Status != StatusStored:
 		return invalid("only a stored job has a request to cancel it")
-	case r.Schedule.Place < 0 || r.Schedule.Place >= r.StoreSeq || r.Schedule.Place > 0 && r.Schedule.Key == "":
+	case r.Schedule.Place < 0 || r.Schedule.Place >= r.StoreSeq || r.Schedule.Place > 0 && r.Schedule.Key == "" && r.Schedule.Unique == 0:
 		return invalid("a place needs a key, and must be an earlier sequence")
 	case r.Schedule.Priority > protocol.PriorityLow:
 		return invalid("unknown priority %d", r.Schedule.Priority)
@@ -137,7 +138,7 @@ func (c *Callback) Validate(previous, last, cursor int64) error {
 	switch {
 	case c.Number <= previous || c.Number > last:
 		return invalid("callback number %d must be above %d and at most %d", c.Number, previous, last)
-	case c.Status != StatusConfirmed && c.Status != StatusDeadLettered && c.Status != StatusCancelled && c.Status != StatusBatchCompleted:
+	case !slices.Contains([]string{StatusConfirmed, StatusDeadLettered, StatusCancelled, StatusBatchCompleted, StatusFailureJob}, c.Status):
 		return invalid("a callback cannot have the state %.32q", c.Status)
 	case c.Attempts < 0 || len(c.Reason) > protocol.MaxReasonBytes || max(len(c.Key), len(c.Type)) > protocol.MaxKeyBytes:
 		return invalid("the attempts, reason, key or type of callback %d are out of range", c.Number)

@@ -21,8 +21,8 @@ var notOptions = map[string]bool{
 	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true, strings.ToLower(headerReplaceJob): true,
 	"ce-workpullingmessageid": true, "ce-workpullingattempt": true, "ce-workpullingsequence": true, "ce-workpullingredelivered": true,
 	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true, "workpulling-max-log-bytes": true, "workpulling-worker-token": true,
-	"workpulling-limited":         true,
-	strings.ToLower(headerUnique): true, strings.ToLower(headerAfter): true, strings.ToLower(headerFanOut): true, waits.FinalStepHeader: true,
+	protocol.HeaderFailed: true, protocol.HeaderFailureReason: true, "workpulling-limited": true,
+	strings.ToLower(headerAfter): true, strings.ToLower(headerFanOut): true, waits.FinalStepHeader: true,
 }
 
 func hasPrefixFold(text, prefix string) bool {
@@ -34,7 +34,7 @@ func hasPrefixFold(text, prefix string) bool {
 func optionNamed(name string) (string, error) {
 	option := protocol.OptionOf(name)
 	if option == "" && !notOptions[name] {
-		return "", malformed("the option %.64s is unknown; the options are Workpulling-Not-Before, -Delay, -Expires, -Priority and -Key, "+
+		return "", malformed("the option %.64s is unknown; the options are Workpulling-Not-Before, -Delay, -Expires, -Priority, -Key and -Unique, "+
 			"and the extensions of the same names without hyphens", name)
 	}
 	return option, nil
@@ -58,7 +58,7 @@ func requestOptions(header http.Header) (map[string]string, error) {
 		value := values[0]
 		if extension {
 			value = percentDecode(unquoteHeader(value))
-		} else if option == protocol.HeaderKey {
+		} else if option == protocol.HeaderKey || option == protocol.HeaderUnique {
 			value = percentDecode(value) // as a handler receives it
 		}
 		if other, ok := options[option]; len(values) > 1 || ok && other != value {

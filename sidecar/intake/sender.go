@@ -18,8 +18,6 @@ const (
 	headerReplaceJob = "Workpulling-Replace-Job"
 	// headerCompare makes a request store nothing, and only compare its jobs with those that have their ids.
 	headerCompare = "Workpulling-Compare"
-	// headerUnique merges a single job into an equal one that no worker has received.
-	headerUnique = "Workpulling-Unique"
 	// headerBatch names the batch that the jobs of a request join.
 	headerBatch = "Workpulling-Batch"
 	// headerAfter makes a single job the final step of the batch that it names.
@@ -34,11 +32,15 @@ const (
 	extensionFile = protocol.HeaderCloudEvent + reservedPrefix + "file"
 )
 
+// headerUnique is an option that only a request with one job can have.
+const headerUnique = "Workpulling-Unique"
+
 // sender is the admitted sender of a submission, and what it asks for all of its jobs.
 type sender struct {
 	jobs.Request
 	// compareOnly is set if nothing is to be stored.
 	compareOnly bool
+	unique      bool
 	// replacedID is the id in headerReplaceJob.
 	replacedID string
 	caller     jobs.Caller
@@ -60,7 +62,7 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 		err = from.readFinalStep(r.Header)
 	}
 	names := slices.Concat(r.Header.Values(headerBatch), r.Header.Values(headerAfter))
-	if err != nil || !from.Replace && !from.compareOnly && !from.Unique && len(names) == 0 {
+	if err != nil || !from.Replace && !from.compareOnly && !from.unique && len(names) == 0 {
 		return from, err
 	}
 	if len(names) > 1 {
@@ -96,10 +98,10 @@ func (from *sender) readReplacedJob(header http.Header) error {
 	return nil
 }
 
-func (from *sender) readUnique(header http.Header) (err error) {
-	from.Unique, err = parseBool("the header "+headerUnique, header.Values(headerUnique))
-	if err != nil || !from.Unique {
-		return err
+func (from *sender) readUnique(header http.Header) error {
+	from.unique = len(header.Values(headerUnique)) > 0 && header.Get(headerUnique) != "false"
+	if !from.unique {
+		return nil
 	}
 	if from.Replace || from.compareOnly || len(header.Values(headerBatch)) > 0 {
 		return malformed("the header %s excludes %s, %s and %s", headerUnique, headerReplace, headerCompare, headerBatch)
@@ -116,7 +118,7 @@ func (from *sender) readFinalStep(header http.Header) error {
 	if !from.FinalStep {
 		return nil
 	}
-	if from.Replace || from.compareOnly || from.Unique || len(header.Values(headerBatch)) > 0 {
+	if from.Replace || from.compareOnly || from.unique || len(header.Values(headerBatch)) > 0 {
 		return malformed("the header %s excludes %s, %s, %s and %s", headerAfter, headerReplace, headerCompare, headerUnique, headerBatch)
 	}
 	if kind := mediaType(header); kind == typeEventBatch || kind == typeLines || len(names) > 1 {

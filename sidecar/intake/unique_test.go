@@ -15,6 +15,7 @@ func TestUniqueOverHTTP(t *testing.T) {
 		unique = "POST jobs Workpulling-Unique:true "
 		waits  = unique + "Workpulling-Delay:1h Idempotency-Key:"
 		event  = unique + "Workpulling-Delay:1h Ce-Specversion:1.0 Ce-Type:index Ce-Source:shop Ce-Id:"
+		named  = "POST jobs Workpulling-Unique:name=caf%C3%A9 Workpulling-Delay:1h Idempotency-Key:"
 		trace  = " Traceparent:00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	)
 	play(t, newJobWorld(t, nil).server.Config.Handler, []step{
@@ -29,8 +30,13 @@ func TestUniqueOverHTTP(t *testing.T) {
 		{"admin", waits + "payload y", 201, ""},
 		{"admin", waits + "type Workpulling-Type:other x", 201, ""},
 		{"admin", waits + "key Workpulling-Key:k x", 201, ""},
-		{"admin", waits + "priority Workpulling-Priority:high x", 201, ""},
-		{"admin", unique + "Workpulling-Delay:2h Idempotency-Key:delay x", 201, ""},
+		{"admin", event + "3 Ce-Subject:other x", 201, ""},
+		{"admin", waits + "priority Workpulling-Priority:high x", 200, `"id":"|admin|a"`},
+		{"admin", unique + "Workpulling-Delay:2h Idempotency-Key:delay x", 200, `"id":"|admin|a"`},
+		{"admin", named + "n1 draft", 201, ""},
+		{"admin", named + "n2 final", 200, `"id":"|admin|n1"`},
+		{"admin", named + "n1 draft", 200, `"id":"|admin|n1"`},
+		{"admin", "GET jobs/n1/payload", 200, "final"},
 		{"admin", later + "ordinary x", 201, ""},
 
 		{"admin", "DELETE jobs/a", 200, ""},
@@ -39,7 +45,8 @@ func TestUniqueOverHTTP(t *testing.T) {
 		{"admin", waits + "d x", 201, ""},
 		{"admin", waits + "e x", 200, `"id":"|admin|d"`},
 
-		{"admin", "POST jobs Workpulling-Unique:yes Idempotency-Key:f x", 400, "true or false"},
+		{"admin", "POST jobs Workpulling-Unique:yes Idempotency-Key:f x", 400, "true, false, or name="},
+		{"admin", "POST jobs Workpulling-Unique:name= Idempotency-Key:f x", 400, "the name"},
 		{"admin", unique + "x", 400, "needs an id"},
 		{"admin", waits + "f Workpulling-Replace:true x", 400, "excludes"},
 		{"admin", waits + "f Workpulling-Compare:true x", 400, "excludes"},

@@ -49,7 +49,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 		completing := document.BatchCallbacks && m.batchMayComplete(stats) // first, because it becomes a callback
 		callbacks := m.callbackStatus()
 		out.PendingCallbacks, out.CallbackMessage, out.CallbackRemedy = callbacks.Pending, callbacks.Failure, callbacks.Remedy
-		if completing {
+		if completing || stats.FailureJobsMayFollow && stats.Jobs.Runnable+stats.InFlight == 0 {
 			out.PendingCallbacks++
 		}
 		if document.CallbackURL != "" && !document.NoJobCallbacks {

@@ -106,7 +106,7 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		Scheduled: stats.Jobs.Scheduled, Blocked: stats.Jobs.Blocked, Runnable: stats.Jobs.Runnable, Running: stats.Jobs.Running,
 		BlockedKeys: stats.BlockedKeys, Cancelled: stats.Cancelled,
 		cursor: stats.Cursor - int64(stats.Occurrences.Stored), onlySchedules: onlySchedules(stats),
-		quiet: stats.DirtyConfirms == 0, behindDeadLetters: behindDeadLetters(stats), loadProgress: stats.LoadProgress,
+		quiet: stats.DirtyConfirms == 0 && !stats.FailureJobsMayFollow, behindDeadLetters: behindDeadLetters(stats), loadProgress: stats.LoadProgress,
 	}
 	for _, task := range stats.LimitedTasks {
 		if task.Suspended {

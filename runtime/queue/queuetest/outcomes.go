@@ -139,6 +139,27 @@ var callbacks = []scenario{
 			})
 		})
 	}},
+	{"a dead letter asks once for the job of its failure task", func(f *fixture) {
+		var b queue.Batch
+		for _, job := range [][2]string{{"a", "load"}, {"b", "other"}, {protocol.FailureJobPrefix + "1", "load"}, {"cancelled", "load"}} {
+			request := requestOf(job[0])
+			request.Job.Headers = map[string]string{"ce-type": job[1]}
+			b.Stores = append(b.Stores, request)
+		}
+		f.apply(b)
+		ends := cancelOf(ref("cancelled", 4), true)
+		ends.FailureTasks = map[string]string{"load": "undo"}
+		for i, request := range b.Stores[:3] {
+			ends.DeadLetters = append(ends.DeadLetters, queue.DeadLetterRequest{JobRef: ref(request.Job.MessageID, int64(i+1)), Reason: "bad"})
+		}
+		f.apply(ends)
+		f.apply(ends)
+		f.checkAcrossRestart(func() {
+			f.equal("callbacks", f.callbacks(), []queue.Callback{
+				{Number: 1, JobRef: ref("a", 1), Status: queue.StatusFailureJob, Reason: "bad", Type: "undo", At: f.clock.Now()},
+			})
+		})
+	}},
 	{"callbacks are listed in pages and removed in any order, and no number returns", func(f *fixture) {
 		f.apply(queue.Batch{Confirms: f.store(numbered("c", 5)...), Callbacks: true})
 		all := f.callbacks()

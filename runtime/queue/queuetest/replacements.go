@@ -54,6 +54,22 @@ func replacements() (scenarios []scenario) {
 		}
 		f.equal("stored jobs", sequences(f.reopen()), []int64{1, 2})
 	})
+	add("a merge is acknowledged, and its name lasts through a restart and a success", func(f *fixture) {
+		const name = 1<<63 | 7
+		old := f.storeWith("a", "ann", protocol.Schedule{Unique: name})
+		b := replacing(old, queue.StatusStored)
+		b.Stores[0].Replaces.Merge = true
+		b.Stores[0].Schedule = &protocol.Schedule{Unique: name, Place: old.StoreSeq}
+		f.apply(b)
+		row := f.reopen()[0]
+		f.equal("the row", []any{row.Accepted, row.Schedule}, []any{true, *b.Stores[0].Schedule})
+		f.confirm(row.JobRef)
+		f.checkAcrossRestart(func() {
+			jobs, err := f.features().DescribeJobs(f.Context(), []int64{row.StoreSeq})
+			f.fails("describing", err, nil)
+			f.equal("the tombstone's schedule", jobs[0].Schedule, protocol.Schedule{Unique: name})
+		})
+	})
 	add("a place lasts through a dead letter and an export", func(f *fixture) {
 		old := f.storeWith("a", "ann", protocol.Schedule{Key: "k"})
 		f.reopen()

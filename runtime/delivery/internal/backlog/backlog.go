@@ -122,7 +122,7 @@ func (b *Backlog[J]) Requeue(j J) {
 		b.insert(e)
 	}
 	if hadTurn && !b.index.Empty() {
-		b.index.Refund(e.Key, e.Priority)
+		b.index.Refund(e.Key, e.Guards.Task, e.Priority)
 	}
 }
 

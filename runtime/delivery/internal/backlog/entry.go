@@ -51,6 +51,7 @@ const (
 	handedOut                          // the caller has had it, and may keep state in it
 	idle                               // the latest UnloadIdle found it in memory
 	packedRetry                        // see PackRetry
+	acquired                           // see Acquire
 )
 
 func (s *entryState) clear(flag entryState) (was bool) {

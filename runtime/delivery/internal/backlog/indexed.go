@@ -70,24 +70,20 @@ func (b *Backlog[J]) Occupy(j J) {
 	e := j.entry()
 	e.state |= occupying
 	b.index.Occupy(e.Key)
+	b.index.OccupyName(e.Guards.Name)
 }
 
-// Vacate ends the effect of Remove, Discard, Take or Occupy on the job's key.
+// Vacate ends the effect of Remove, Discard, Take or Occupy on the job's key and name.
 func (b *Backlog[J]) Vacate(j J) {
 	e := j.entry()
 	if e.state.clear(occupying) {
 		b.index.Vacate(e.Key)
+		b.index.VacateName(e.Guards.Name)
 	}
 	if e.state.clear(discarded) {
 		b.EndRemoval(e.Key)
 	}
 }
-
-// OccupyKey counts something other than a job against a key's limit, until VacateKey.
-func (b *Backlog[J]) OccupyKey(key protocol.KeyHash) { b.index.Occupy(key) }
-
-// VacateKey undoes OccupyKey.
-func (b *Backlog[J]) VacateKey(key protocol.KeyHash) { b.index.Vacate(key) }
 
 // AddDeadLetter records a dead letter, which may block its key.
 func (b *Backlog[J]) AddDeadLetter(key protocol.KeyHash, seq, place int64) {
@@ -106,7 +102,7 @@ func (b *Backlog[J]) Resident() int { return len(b.resident) }
 // Wanted reports whether a job waits for NextRead.
 func (b *Backlog[J]) Wanted() bool { return b.wanted.Len() > 0 }
 
-// Expired returns some jobs whose time to start has passed, for the caller to remove. Packed ones are
+// Expired returns some jobs that are Superseded or whose time to start has passed, for the caller to remove. Packed ones are
 // queued for a read, at most maxBytes at a time, and are returned when that has supplied their id.
 func (b *Backlog[J]) Expired(maxBytes int64) (jobs []J) {
 	if b.index.Empty() || b.indexFetching > 0 {
@@ -251,14 +247,14 @@ func (b *Backlog[J]) indexJob(e *Entry[J]) schedule.Job {
 func (m *Meta) indexJob(messageID string) schedule.Job {
 	return schedule.Job{
 		Seq: m.Seq, Size: m.Size, Attempts: m.Attempts, Uncounted: m.Uncounted, Reloaded: m.Reloaded, Retrying: m.Retrying,
-		Priority: m.Priority, Key: m.Key, Place: m.Place, Expires: m.Expires, Wait: m.Wait, IDHash: hashID(messageID),
+		Priority: m.Priority, Key: m.Key, Place: m.Place, Expires: m.Expires, Wait: m.Wait, Guards: m.Guards, IDHash: hashID(messageID),
 	}
 }
 
 func metaOfIndexed(j schedule.Job) Meta {
 	return Meta{
 		Seq: j.Seq, Size: j.Size, Attempts: j.Attempts, Uncounted: j.Uncounted, Reloaded: j.Reloaded, Retrying: j.Retrying,
-		Priority: j.Priority, Key: j.Key, Place: j.Place, Expires: j.Expires, Wait: j.Wait,
+		Priority: j.Priority, Key: j.Key, Place: j.Place, Expires: j.Expires, Wait: j.Wait, Guards: j.Guards,
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 // The methods in this file are those of schedule.Index about the state of keys.
 
-// Keys returns the index, for the failure policy to keep the failures of keys in.
+// Keys returns the index, for the failures of keys and the limits of tasks.
 func (b *Backlog[J]) Keys() *schedule.Index { return b.index }
 
 // BeginRemoval lets a key keep its turn while the job that is removed next ends or is replaced.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
@@ -25,6 +26,7 @@ type Meta struct {
 	Priority protocol.Priority
 	Key      protocol.KeyHash
 	Place    int64 // see protocol.Schedule
+	Guards   schedule.Guards
 	// Expires is a wall time in Unix nanoseconds, or 0. Unless retries expire too, it is cleared by
 	// the first counted attempt, or by a try that a drain ends.
 	Expires int64
@@ -32,22 +34,27 @@ type Meta struct {
 	Wait waits.Reason
 }
 
-// HasOptions reports whether the job has a priority, a key, a place or an expiry.
-func (m *Meta) HasOptions() bool { return m.Ranked() || m.Expires != 0 || m.Place != 0 }
+// HasOptions reports whether the job has a priority, a key, a place, an expiry or Guards.
+func (m *Meta) HasOptions() bool {
+	return m.Ranked() || m.Expires != 0 || m.Place != 0 || m.Guards.Name != 0
+}
 
 // SetOptions copies the options of a schedule, except for its NotBefore.
 func (m *Meta) SetOptions(s *protocol.Schedule) {
 	m.Priority = s.Priority
 	m.Key = protocol.HashKey(s.Key)
 	m.Place = s.Place
+	m.Guards.Name = s.Unique
 	m.Expires = UnixNano(s.Expires)
 }
 
 // Tried reports whether a delivery of the job has ended without settling it.
 func (m *Meta) Tried() bool { return m.Retrying || m.Attempts > 0 || m.Uncounted > 0 }
 
-// Ranked reports whether the job has a priority or a key.
-func (m *Meta) Ranked() bool { return m.Key != 0 || m.Priority != protocol.PriorityNormal }
+// Ranked reports whether the job has a priority, a key or a limited task.
+func (m *Meta) Ranked() bool {
+	return m.Key != 0 || m.Priority != protocol.PriorityNormal || m.Guards.Task != 0
+}
 
 // totals are what some jobs add to Counts.Bytes and Counts.Retrying.
 type totals struct {

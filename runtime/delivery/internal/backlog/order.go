@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
@@ -48,7 +49,7 @@ func (b *Backlog[J]) goesBefore(plain *Entry[J], indexed schedule.Job) bool {
 		untried := b.firstUntried()
 		return b.wall(plain.due) <= indexed.NotBefore || untried != nil && untried.Seq < indexed.Seq
 	}
-	return plain.Seq < indexed.Seq || b.yield > 0 && indexed.Tried && !plain.tried()
+	return plain.Seq < cmp.Or(indexed.Place, indexed.Seq) || b.yield > 0 && indexed.Tried && !plain.tried()
 }
 
 func (b *Backlog[J]) nextPlain() *Entry[J] {
@@ -74,7 +75,7 @@ func (b *Backlog[J]) Take(j J) {
 		b.yield--
 	}
 	if b.index.Runnable() > 0 {
-		b.index.Charge(e.Key, e.Priority)
+		b.index.Charge(e.Key, e.Guards.Task, e.Priority)
 		b.recentTurns++
 		b.turnsUnforeseen++
 	} else {

@@ -93,6 +93,8 @@ func TestEveryFieldOfMetaSurvivesPacking(t *testing.T) {
 			value.SetUint(100)
 		case value.Kind() == reflect.Bool:
 			value.SetBool(true)
+		case field.Name == "Guards":
+			want.Guards.Name = 100
 		default:
 			t.Fatalf("the test has no value for %s", field.Name)
 		}

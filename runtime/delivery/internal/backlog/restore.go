@@ -22,6 +22,7 @@ func (b *Backlog[J]) RestorePacked(p *Packed) {
 func (b *Backlog[J]) Restore(j J) {
 	switch e := j.entry(); {
 	case e.belongsInIndex():
+		e.timed = e.timed || e.Delayed() // the load may have given it a task
 		b.enterIndex(b.enter(j))
 		return
 	case e.Delayed():
@@ -100,6 +101,7 @@ func (r *IndexedRows) Take(ref queue.JobRef) (m Meta, notBefore time.Time, ok bo
 	j := r.index.Job(id)
 	r.index.Remove(id)
 	r.index.Vacate(j.Key)
+	r.index.VacateName(j.Guards.Name)
 	if j.NotBefore != 0 {
 		notBefore = time.Unix(0, j.NotBefore)
 	}

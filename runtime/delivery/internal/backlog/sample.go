@@ -23,7 +23,7 @@ func (b *Backlog[J]) SkipToRanked() bool {
 		if b.RankedTurn() {
 			return true
 		}
-		b.index.Charge(0, protocol.PriorityNormal)
+		b.index.Charge(0, 0, protocol.PriorityNormal)
 	}
 	return false
 }

@@ -99,7 +99,7 @@ func (x *Index) FailingKeys() (keys, occupied, hanging int) {
 // take turns at that. It returns false if a short search finds none that could start a job. The
 // keys that hang are left out unless mayHang is set.
 func (x *Index) GrantTrial(mayHang bool) bool {
-	eligible := func(k *key) bool { return (mayHang || !k.hangs) && x.startable(k).runnable > 0 }
+	eligible := func(k *key) bool { return (mayHang || !k.hangs) && x.couldStart(k) }
 	if x.granted != 0 {
 		if eligible(x.keys.at(x.granted)) {
 			return true
@@ -112,6 +112,16 @@ func (x *Index) GrantTrial(mayHang bool) bool {
 		ring.front = k.rings[failingRing].next
 		if eligible(k) {
 			x.setGranted(k.id, true)
+			return true
+		}
+	}
+	return false
+}
+
+// couldStart reports whether a key has a job that only its failures hold back.
+func (x *Index) couldStart(owner *key) bool {
+	for lane := owner; lane != nil; lane = x.nextLane(lane) {
+		if x.startable(lane).runnable > 0 && x.roomOf(x.taskOf(lane)) > 0 {
 			return true
 		}
 	}

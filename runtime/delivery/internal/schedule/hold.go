@@ -18,7 +18,7 @@ func (x *Index) Hold() {
 	}
 	x.hold = hold{expiring: x.expiring, passing: map[keyID]int32{}}
 	x.expiring = 0
-	for _, root := range []ID{x.untimed, x.timed} {
+	for _, root := range x.seqTrees() {
 		if last, _ := x.nodes.around(bySeq, root, position{value: math.MaxInt64}); last != 0 {
 			x.hold.upTo = max(x.hold.upTo, x.nodes.at(last).seq)
 		}
@@ -53,7 +53,7 @@ func (x *Index) held(n *node) bool {
 func (x *Index) passing(k *key) int {
 	n := int(x.hold.passing[k.id])
 	limited := k.hash != 0 && (x.limits.Strict || x.limits.PerKey > 0)
-	if limited && n < k.waiting() {
+	if limited && n < x.waiting(x.owner(k)) {
 		return 0
 	}
 	return n

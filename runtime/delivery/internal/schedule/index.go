@@ -27,6 +27,7 @@ type Job struct {
 	Tried, Postponed bool
 	// Retrying jobs count in Counts.Retrying.
 	Retrying, Reloaded bool
+	Guards             Guards
 }
 
 // history sorts the jobs of a class by how their latest try ended.
@@ -70,6 +71,7 @@ const (
 	later        // due after WakeAhead
 	soon         // due within WakeAhead
 	due
+	locked     // due, but waits for its name or its value
 	expired    // waits for Remove, and occupies its key
 	deadLetter // not a job of the Index, but may block its key
 	states
@@ -95,7 +97,8 @@ type flags uint8
 const (
 	reloaded flags = 1 << iota
 	retrying
-	placed // see addPlaced
+	placed     // see addPlaced
+	superseded // see Superseded
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }
@@ -114,21 +117,32 @@ func (j Job) flags() (f flags) {
 type Index struct {
 	limits Limits
 	nodes  forest
-	keys   keyTable
+	keys   table[key, keyID, *key]
 	turns  [rings]turns
 	// granted is the failing key that may start a job, or 0.
 	granted keyID
 	// removals has the keys that are between BeginRemoval and EndRemoval, or have expired jobs.
 	removals map[protocol.KeyHash]removal
 
-	// Trees by sequence. Each job is in untimed or timed, depending on its NotBefore.
-	untimed, timed, deadLetters ID
-	// Trees by NotBefore, for the states later, soon and due.
+	// Trees by sequence. Each job is in one of the first three; see seqTree.
+	untimed, timed, limited, deadLetters ID
+	// Trees by NotBefore, for the states later, soon and due; see timesTree.
 	times [due + 1]ID
 	// Trees by Expires.
 	expiring, expired ID
 
 	hold hold
+
+	// A flow without Guards leaves all of these empty.
+	tasks  []*task
+	lanes  side[laneInfo, keyID]
+	guards side[guard, ID]
+	names  table[nameLock, lockID, *nameLock]
+	values table[valueLock, lockID, *valueLock]
+	// followed has the sequences of the jobs that have got a newer neighbour of their name.
+	followed  []int64
+	unsettled []ID // see reconsider
+	settling  bool
 
 	inState   [states]int
 	scheduled waits.Counts // the jobs in the states later and soon
@@ -172,11 +186,11 @@ func (x *Index) Counts() Counts {
 }
 
 // Empty reports whether the Index holds no job.
-func (x *Index) Empty() bool { return x.untimed == 0 && x.timed == 0 }
+func (x *Index) Empty() bool { return x.untimed == 0 && x.timed == 0 && x.limited == 0 }
 
 // Len returns the number of jobs.
 func (x *Index) Len() int {
-	return x.inState[later] + x.inState[soon] + x.inState[due] + x.inState[expired]
+	return x.inState[later] + x.inState[soon] + x.inState[due] + x.inState[locked] + x.inState[expired]
 }
 
 // Runnable counts the jobs that wait only for their turn.
@@ -187,12 +201,14 @@ func (x *Index) Tried() int { return x.tried }
 
 // Add enters a job whose sequence is not in the Index.
 func (x *Index) Add(j Job, now int64) ID {
-	k := x.beginEdit(x.keys.enter(j.Key))
+	k := x.laneFor(x.beginEdit(x.enterKey(j.Key, j.Guards.Task)), j.Guards.Task)
 	id := x.nodes.addPlaced(node{
 		seq: j.Seq, notBefore: j.NotBefore, expires: j.Expires, key: k.id,
 		size: j.Size, attempts: j.Attempts, uncounted: j.Uncounted, idHash: j.IDHash,
 		priority: j.Priority, history: j.history(), flags: j.flags(), wait: j.Wait,
 	}, j.Place)
+	x.joinTask(id, j.Guards.Task, j.Guards.Value)
+	x.joinName(id, j.Guards.Name)
 	x.bytes += int64(j.Size)
 	if j.Tried {
 		x.tried++
@@ -209,7 +225,7 @@ func (x *Index) Add(j Job, now int64) ID {
 	return id
 }
 
-// Remove takes a job out. The job occupies its key from now on.
+// Remove takes a job out. The job occupies its key and its name from now on.
 func (x *Index) Remove(id ID) {
 	n := x.nodes.at(id)
 	k := x.beginEdit(n.key)
@@ -220,8 +236,10 @@ func (x *Index) Remove(id ID) {
 		x.nodes.detach(byExpires, x.expiringTree(n), id)
 	}
 	x.setState(k, id, unused)
-	x.occupy(k, 1)
+	x.occupy(x.owner(k), 1)
 	x.nodes.detach(bySeq, x.seqTree(id), id)
+	x.leaveName(id)
+	x.leaveTask(id)
 	x.bytes -= int64(n.size)
 	if n.history != untried {
 		x.tried--
@@ -230,6 +248,7 @@ func (x *Index) Remove(id ID) {
 		x.retrying--
 	}
 	x.nodes.removePlaced(id)
+	x.guards.remove(id, x.nodes.len())
 	x.endEdit(k)
 }
 
@@ -240,7 +259,7 @@ func (x *Index) Job(id ID) Job {
 		Seq: n.seq, NotBefore: n.notBefore, Expires: n.expires, Key: x.keys.at(n.key).hash,
 		Size: n.size, Attempts: n.attempts, Uncounted: n.uncounted, IDHash: n.idHash,
 		Priority: n.priority, Tried: n.history != untried, Postponed: n.history == postponed,
-		Retrying: n.flags.has(retrying), Reloaded: n.flags.has(reloaded), Wait: n.wait,
+		Retrying: n.flags.has(retrying), Reloaded: n.flags.has(reloaded), Wait: n.wait, Guards: x.guardsOf(id),
 	}
 	if n.flags.has(placed) {
 		j.Place = x.nodes.placeOf(n)
@@ -250,7 +269,7 @@ func (x *Index) Job(id ID) Job {
 
 // Find returns the job with a sequence, or 0.
 func (x *Index) Find(seq int64) ID {
-	return max(x.nodes.find(x.untimed, seq), x.nodes.find(x.timed, seq))
+	return max(x.nodes.find(x.untimed, seq), x.nodes.find(x.timed, seq), x.nodes.find(x.limited, seq))
 }
 
 // SetLimits changes the limits. A change of those about keys visits every job.
@@ -261,51 +280,64 @@ func (x *Index) SetLimits(limits Limits) {
 	if x.limits.WakeAhead = limits.WakeAhead; x.limits == limits {
 		return
 	}
-	reorder := limits.Strict != x.limits.Strict
-	x.limits = limits
-	if reorder {
-		x.rebuildLanes()
+	if limits.Strict != x.limits.Strict {
+		x.reorder(limits.Strict)
 	}
+	x.limits = limits
 	x.recount()
 }
 
 // recount computes the sums again, after a change that concerns every key.
 func (x *Index) recount() {
 	x.sums = keySums{}
-	for k := range x.keys.all {
-		x.endEdit(k)
+	for _, t := range x.tasks {
+		t.sums = keySums{}
 	}
-}
-
-func (x *Index) rebuildLanes() {
 	for k := range x.keys.all {
-		k.lane = 0
-	}
-	for id := ID(1); id <= x.nodes.last; id++ {
-		if n := x.nodes.at(id); n.state != unused {
-			if k := x.keys.at(n.key); x.inLane(k, n.state) {
-				x.enterLane(k, id)
-			}
+		if x.owner(k) == k {
+			x.addSums(k)
 		}
 	}
+	x.settle()
 }
 
+func (x *Index) seqTrees() [3]ID { return [...]ID{x.untimed, x.timed, x.limited} }
+
 func (x *Index) seqTree(id ID) *ID {
-	if x.nodes.at(id).notBefore == 0 {
+	switch {
+	case x.guards.get(id).task != 0:
+		return &x.limited
+	case x.nodes.at(id).notBefore == 0:
 		return &x.untimed
 	}
 	return &x.timed
 }
 
-// setState moves a job between the trees and counts that depend on its state.
+// timesTree returns the tree of byNotBefore that has a job in a state, or nil. That of the due jobs serves
+// only Oldest.
+func (x *Index) timesTree(id ID, s state) *ID {
+	if x.nodes.at(id).notBefore == 0 {
+		return nil
+	}
+	if s == later || s == soon || s == due && x.guards.get(id).task == 0 {
+		return &x.times[s]
+	}
+	return nil
+}
+
+// setState moves a job between the trees and counts that depend on its state. Its locks decide between
+// due and locked.
 func (x *Index) setState(k *key, id ID, to state) {
 	n := x.nodes.at(id)
 	from := n.state
-	if from.waiting() && n.notBefore != 0 {
-		x.nodes.detach(byNotBefore, &x.times[from], id)
+	x.count(k, id, from, -1)
+	if tree := x.timesTree(id, from); tree != nil {
+		x.nodes.detach(byNotBefore, tree, id)
 	}
-	if to.waiting() && n.notBefore != 0 {
-		x.nodes.insert(byNotBefore, &x.times[to], id)
+	x.leaveLocks(id)
+	to = x.askLocks(k, id, to)
+	if tree := x.timesTree(id, to); tree != nil {
+		x.nodes.insert(byNotBefore, tree, id)
 	}
 	switch was, is := x.inLane(k, from), x.inLane(k, to); {
 	case was && !is:
@@ -313,28 +345,27 @@ func (x *Index) setState(k *key, id ID, to state) {
 	case is && !was:
 		x.enterLane(k, id)
 	}
-	x.count(k, from, n.wait, -1)
-	x.count(k, to, n.wait, 1)
+	x.count(k, id, to, 1)
 	x.countPassing(n, to)
 	n.state = to
 }
 
-func (s state) waiting() bool { return s >= later && s <= due }
+func (s state) waiting() bool { return s >= later && s <= locked }
 
-func (x *Index) count(k *key, s state, why waits.Reason, n int32) {
+func (x *Index) count(k *key, id ID, s state, n int32) {
 	x.inState[s] += int(n)
-	switch s {
-	case later:
-		k.later += n
-		x.scheduled[why] += int64(n)
-	case soon:
-		k.soon += n
-		x.scheduled[why] += int64(n)
-	case due:
+	if s == later || s == soon {
+		x.scheduled[x.nodes.at(id).wait] += int64(n)
+	}
+	switch {
+	case s == due:
 		k.due += n
-	case expired:
-		x.occupy(k, n)
-		x.countExpired(k, n)
-	default: // the other states have no count of their own here
+	case s == soon && x.guards.get(id).standing != unwanted:
+		k.soon += n
+	case s.waiting():
+		k.later += n
+	case s == expired:
+		x.occupy(x.owner(k), n)
+		x.countExpired(x.owner(k), n)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // scanLimit bounds the jobs that a search for one job examines.
 const scanLimit = 256
 
-// Waits counts the jobs by what they wait for, in O(1).
+// Waits counts the jobs by what they wait for. It visits only the limited tasks.
 func (x *Index) Waits() waits.Counts {
 	n := x.scheduled
 	n[waits.Slot] = int64(x.sums.runnable)
@@ -20,6 +20,12 @@ func (x *Index) Waits() waits.Counts {
 	n[waits.KeyFailing] = int64(x.sums.keyFailing)
 	n[waits.KeyBusy] = int64(x.inState[due] - x.sums.runnable - x.sums.held - x.sums.keyDead - x.sums.keyFailing)
 	n[waits.Expiry] = int64(x.inState[expired])
+	n[waits.Unique] = int64(x.inState[locked])
+	for _, t := range x.tasks {
+		t.addWaits(&n)
+		n[waits.KeyBusy] -= int64(t.beyondRoom())
+		n[waits.Unique] -= int64(t.queued)
+	}
 	return n
 }
 
@@ -33,26 +39,37 @@ func (x *Index) Wait(id ID) waits.Reason {
 		return waits.Expiry
 	case x.Scheduled(id):
 		return n.wait
+	case x.guards.get(id).standing == queued || x.lostPlace(id):
+		return x.task(x.guards.get(id).task).valueWait()
+	case n.state == locked:
+		return waits.Unique
 	case x.blockingDeadLetter(k) != 0:
 		return waits.KeyDead
 	}
 	sums := x.sumsOf(k)
-	room := sums.runnable + sums.held
-	if room == int(k.due) || room > scanLimit {
-		return waits.Slot
+	keyRoom := sums.runnable + sums.held
+	switch task := x.taskOf(k); {
+	case !x.amongFirst(k, id, keyRoom) && x.owner(k).failing():
+		return waits.KeyFailing
+	case !x.amongFirst(k, id, keyRoom):
+		return waits.KeyBusy
+	case !x.amongFirst(k, id, x.roomOf(task)):
+		return x.task(task).limitWait()
 	}
-	why := waits.KeyBusy
-	if k.failing() {
-		why = waits.KeyFailing
+	return waits.Slot
+}
+
+// amongFirst reports whether a due job is one of the first of its lane, or room exceeds scanLimit.
+func (x *Index) amongFirst(k *key, id ID, room int) (found bool) {
+	if room >= int(k.due) && !x.strict(k) || room > scanLimit {
+		return true
 	}
 	x.nodes.ascend(byRank, k.lane, start, func(other ID) bool {
-		if other == id && room > 0 {
-			why = waits.Slot
-		}
+		found = other == id && room > 0
 		room--
-		return room > 0
+		return room > 0 && !found
 	})
-	return why
+	return found
 }
 
 // Scheduled reports whether a job waits for its NotBefore.
@@ -61,7 +78,7 @@ func (x *Index) Scheduled(id ID) bool { return x.nodes.at(id).state < due }
 // After returns the first n jobs with a sequence above seq, in ascending order.
 func (x *Index) After(seq int64, n int) []ID {
 	var ids []ID
-	for _, root := range []ID{x.untimed, x.timed} {
+	for _, root := range x.seqTrees() {
 		end := len(ids) + n
 		x.nodes.ascend(bySeq, root, position{seq: seq + 1}, func(id ID) bool {
 			ids = append(ids, id)
@@ -109,10 +126,10 @@ func (x *Index) untried(id ID) bool {
 	return x.nodes.at(id).history == untried && !x.Ranked(id) && x.MayStart(id)
 }
 
-// Ranked reports whether a job has a key or a priority.
+// Ranked reports whether a job has a key, a priority or a limited task.
 func (x *Index) Ranked(id ID) bool {
 	n := x.nodes.at(id)
-	return classOf(n.priority) != normal || x.keys.at(n.key).hash != 0
+	return classOf(n.priority) != normal || x.keys.at(n.key).hash != 0 || x.guards.get(id).task != 0
 }
 
 // MayStart reports whether a job is due and its key would let it start out of turn.
@@ -126,7 +143,7 @@ func (x *Index) MayStart(id ID) bool {
 func (x *Index) MayPass(id ID) bool {
 	n := x.nodes.at(id)
 	k := x.keys.at(n.key)
-	ready := n.state == due && !x.held(n)
+	ready := n.state == due && !x.held(n) && x.roomOf(x.taskOf(k)) > 0 && !x.lostPlace(id)
 	if !ready {
 		return false
 	}
@@ -153,25 +170,29 @@ func (x *Index) BusiestKeys(limit int) []KeyStats {
 	}
 	var top []KeyStats
 	for k := range x.keys.all {
-		s := KeyStats{Key: k.hash, DeadLetter: x.blockingDeadLetter(k), Waiting: k.waiting(), Occupied: int(k.occupied), Failing: k.failing()}
-		if k.hash == 0 || s.Waiting+s.Occupied == 0 || len(top) == limit && busier(s, top[limit-1]) > 0 {
+		s := KeyStats{Key: k.hash, DeadLetter: x.blockingDeadLetter(k), Waiting: x.waiting(k), Occupied: int(k.occupied), Failing: k.failing()}
+		if k.hash == 0 || k.unlisted() || s.Waiting+s.Occupied == 0 || len(top) == limit && busier(s, top[limit-1]) > 0 {
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(top, s, busier)
 		top = slices.Insert(top, at, s)[:min(len(top)+1, limit)]
 	}
-	unnamed := make(map[keyID]*KeyStats, len(top))
+	unnamed := make(map[protocol.KeyHash]*KeyStats, len(top))
 	for i := range top {
-		if k := x.keys.at(*x.keys.link(top[i].Key)); k.lane != 0 {
+		if k := x.lookUp(top[i].Key); k.lane != 0 {
 			top[i].Seq = x.nodes.at(k.lane).seq
-		} else if k.waiting() > 0 {
-			unnamed[k.id] = &top[i]
+		} else if top[i].Waiting > 0 {
+			unnamed[k.hash] = &top[i]
 		}
 	}
 	for id := ID(1); id <= x.nodes.last && len(unnamed) > 0; id++ {
-		if n := x.nodes.at(id); n.state.waiting() && unnamed[n.key] != nil {
-			unnamed[n.key].Seq = n.seq
-			delete(unnamed, n.key)
+		n := x.nodes.at(id)
+		if !n.state.waiting() {
+			continue
+		}
+		if s := unnamed[x.keys.at(n.key).hash]; s != nil {
+			s.Seq = n.seq
+			delete(unnamed, s.Key)
 		}
 	}
 	return top

@@ -6,6 +6,34 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
+// keyID names a key or a lane while it is in the Index. 0 is none.
+type keyID uint32
+
+// key is the state of the jobs with one hash, or of one of its lanes (lanes.go). The jobs without a key
+// have the hash 0.
+type key struct {
+	chained[keyID]
+
+	// Trees of the order byRank. lane has the due jobs, and for a strict key all that wait.
+	lane, deadLetters ID
+	rings             [rings]ringLinks
+
+	later, soon, due int32 // jobs in those states; later also has those that wait for a lock, or would
+	occupied         int32
+	// passed counts the key's turns since one of its waiting jobs of a class had one; see Index.starved.
+	// A key without a limit counts only after it has given up a turn of that class.
+	passed [classes]uint8
+	health
+}
+
+// lookUp returns the key with a hash, or nil if there is none or the hash is 0.
+func (x *Index) lookUp(hash protocol.KeyHash) *key {
+	if hash == 0 {
+		return nil
+	}
+	return x.keys.find(hash)
+}
+
 // keySums are what keys contribute to Counts.
 type keySums struct {
 	runnable, wanted, successors, blocked int
@@ -78,36 +106,50 @@ func (x *Index) RemoveDeadLetter(seq int64) {
 // beginEdit and endEdit must surround each change of a key or of its jobs.
 func (x *Index) beginEdit(id keyID) *key {
 	k := x.keys.at(id)
-	x.sums.add(x.sumsOf(k), -1)
+	for lane := x.owner(k); lane != nil; lane = x.nextLane(lane) {
+		x.account(lane, x.sumsOf(lane), -1)
+	}
 	return k
 }
 
 func (x *Index) endEdit(k *key) {
-	if k.failures > 0 && (k.unfinished() == 0 || x.blockingDeadLetter(k) != 0) {
-		x.forgetFailures(k)
+	owner := x.owner(k)
+	if k != owner && k.waiting() == 0 {
+		x.dropLane(k)
 	}
-	sums := x.sumsOf(k)
-	x.sums.add(sums, 1)
-	switch {
-	case sums.runnable > 0:
-		x.joinRings(k)
-	case k.hash != 0 && k.unfinished() == 0 && k.deadLetters == 0 && x.removals[k.hash].jobs == 0:
-		for c := range classes {
-			x.leaveRing(c, k)
+	x.addSums(owner)
+	x.settle()
+}
+
+// addSums counts a key and its lanes, or forgets a key that has nothing left.
+func (x *Index) addSums(owner *key) {
+	finished := x.unfinished(owner) == 0
+	if owner.failures > 0 && (finished || x.blockingDeadLetter(owner) != 0) {
+		x.forgetFailures(owner)
+	}
+	if owner.hash != 0 && finished && owner.deadLetters == 0 && x.removals[owner.hash].jobs == 0 {
+		x.dropLane(owner)
+		return
+	}
+	if x.strict(owner) {
+		x.followHead(owner)
+	}
+	for lane := owner; lane != nil; lane = x.nextLane(lane) {
+		sums := x.sumsOf(lane)
+		x.account(lane, sums, 1)
+		if sums.runnable > 0 {
+			x.joinRings(lane)
 		}
-		x.keys.drop(k)
 	}
 }
 
 // Unfinished counts the jobs that a key has in the Index, and those that occupy it.
 func (x *Index) Unfinished(hash protocol.KeyHash) int {
 	if k := x.lookUp(hash); k != nil {
-		return k.unfinished()
+		return x.unfinished(k)
 	}
 	return 0
 }
-
-func (k *key) unfinished() int { return k.waiting() + int(k.occupied) }
 
 func (k *key) waiting() int { return int(k.later + k.soon + k.due) }
 
@@ -115,11 +157,14 @@ func (x *Index) strict(k *key) bool { return x.limits.Strict && k.hash != 0 }
 
 func (x *Index) sumsOf(k *key) keySums {
 	sums := x.startable(k)
-	if k.hash != 0 && x.limits.MaxJobs > 0 && k.unfinished() >= x.limits.MaxJobs {
+	owner := x.owner(k)
+	if k == owner && k.hash != 0 && x.limits.MaxJobs > 0 && x.unfinished(k) >= x.limits.MaxJobs {
 		sums.full = 1
 	}
 	if k.failing() {
 		sums.failing = 1
+	}
+	if owner.failing() {
 		sums.failingOccupied = int(k.occupied)
 		sums.runnable = min(sums.runnable, 1)
 		sums.wanted = min(sums.wanted, 1)
@@ -127,7 +172,7 @@ func (x *Index) sumsOf(k *key) keySums {
 		if k.hangs {
 			sums.hangingOccupied = int(k.occupied)
 		}
-		if !k.granted {
+		if !owner.granted {
 			sums.runnable = 0
 		}
 		sums.keyFailing = int(k.due) - sums.runnable
@@ -157,13 +202,13 @@ func (x *Index) startable(k *key) keySums {
 		if head.state != due {
 			runnable = 0
 		}
-		if head.state == later {
+		if head.state == later || head.state == locked {
 			wanted = 0
 		}
 	case k.hash != 0 && x.limits.PerKey > 0:
 		limit = x.limits.PerKey + int(x.removals[k.hash].jobs)
 	}
-	room := max(0, limit-int(k.occupied))
+	room := max(0, limit-int(x.owner(k).occupied))
 	return keySums{
 		runnable: min(runnable, room), wanted: min(wanted, room),
 		successors: min(wanted, limit) - min(wanted, room),
@@ -176,7 +221,7 @@ func (x *Index) blockingDeadLetter(k *key) int64 {
 		return 0
 	}
 	dead := x.nodes.at(x.nodes.first(byRank, k.deadLetters))
-	if x.nodes.placeOf(dead) > x.nodes.placeOf(x.nodes.at(x.nodes.first(byRank, k.lane))) {
+	if x.nodes.placeOf(dead) >= x.nodes.placeOf(x.nodes.at(x.nodes.first(byRank, k.lane))) {
 		return 0
 	}
 	return dead.seq

@@ -172,7 +172,7 @@ func (r *trial) step() {
 		})
 	case op < 10:
 		if id, _ := x.Next(false, op == 5); id != 0 {
-			x.Charge(x.Job(id).Key, x.Job(id).Priority)
+			x.Charge(x.Job(id).Key, 0, x.Job(id).Priority)
 			if x.UseTrial(x.Job(id).Key) {
 				r.granted = 0
 			}
@@ -222,7 +222,7 @@ func (r *trial) settle(j Job) {
 	switch r.rng.IntN(8) {
 	case 0:
 		r.add(j)
-		r.x.Refund(j.Key, j.Priority)
+		r.x.Refund(j.Key, 0, j.Priority)
 	case 1:
 		j.Tried, j.Postponed, j.NotBefore = true, false, r.now+r.rng.Int64N(20)
 		r.add(j)
@@ -330,7 +330,7 @@ func TestLimitedKeyStarvesNoneOfItsPriorities(t *testing.T) {
 		if j.Seq == 1 {
 			return
 		}
-		x.Charge(j.Key, j.Priority)
+		x.Charge(j.Key, 0, j.Priority)
 		x.Remove(id)
 		x.StartRound()
 		x.Vacate(j.Key)
@@ -351,7 +351,7 @@ func TestKeyYieldsTheTurnInWhichItWouldServeAStarvedPriority(t *testing.T) {
 	}
 	for range Round {
 		id, j := next()
-		x.Charge(j.Key, j.Priority)
+		x.Charge(j.Key, 0, j.Priority)
 		x.Remove(id)
 		x.StartRound()
 	}

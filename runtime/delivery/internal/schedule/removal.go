@@ -40,7 +40,7 @@ func (x *Index) EndRemoval(hash protocol.KeyHash) {
 // countExpired lets a key keep its turn while its expired jobs wait for Remove. It skips a key that has
 // no other job, so that a million such keys can expire together without taking more memory.
 func (x *Index) countExpired(k *key, n int32) {
-	hasTurns := k.hash != 0 && k.waiting() > 0
+	hasTurns := k.hash != 0 && x.waiting(k) > 0
 	if n > 0 && !hasTurns {
 		return
 	}

@@ -19,25 +19,13 @@ func (x *Index) Yield(hash protocol.KeyHash, plain bool, deserves func(protocol.
 	own := x.turnClass()
 	for higher := range own + 1 {
 		c := own - higher
-		t := &x.turns[c]
-		var first keyID
-		for id, n := t.front, 0; n < min(t.keys, scanLimit); id, n = x.keys.at(id).rings[c].next, n+1 {
-			k := x.keys.at(id)
-			if !x.canStart(k, c, plain) {
-				continue
-			}
-			if k.hash == hash || !deserves(k.hash) {
-				if c == own {
-					k.passed[c] = max(k.passed[c], 1)
-				}
-				continue
-			}
-			first = cmp.Or(first, id)
-			if x.likelyToFail(k, c) {
+		for r := range x.openRings(c) {
+			first := x.firstDeserving(c, r, own, plain, func(other protocol.KeyHash) bool { return other != hash && deserves(other) })
+			if first == 0 {
 				continue
 			}
 			if c == own {
-				t.front = first
+				x.putFirst(c, r, first)
 			} else {
 				x.turns[own].carryOver(weights[own])
 			}
@@ -47,10 +35,31 @@ func (x *Index) Yield(hash protocol.KeyHash, plain bool, deserves func(protocol.
 	return false
 }
 
+// firstDeserving returns the first lane of a ring that deserves a turn, or 0 unless one causes a yield.
+func (x *Index) firstDeserving(c class, r *ring, own class, plain bool, deserves func(protocol.KeyHash) bool) (first keyID) {
+	for id, n := r.front, 0; n < min(r.keys, scanLimit); id, n = x.keys.at(id).rings[c].next, n+1 {
+		k := x.keys.at(id)
+		if !x.canStart(k, c, plain) {
+			continue
+		}
+		if !deserves(k.hash) {
+			if c == own {
+				k.passed[c] = max(k.passed[c], 1)
+			}
+			continue
+		}
+		first = cmp.Or(first, id)
+		if !x.likelyToFail(k, c) {
+			return first
+		}
+	}
+	return 0
+}
+
 // turnClass returns the class of the turn that Next has found. The job can be of a lower, starved class.
 func (x *Index) turnClass() class {
 	for c := range low {
-		if t := x.turns[c]; t.front != 0 && t.credit > 0 {
+		if x.turns[c].credit > 0 && x.nextRing(c) != nil {
 			return c
 		}
 	}
@@ -60,10 +69,11 @@ func (x *Index) turnClass() class {
 // likelyToFail reports whether a key is failing, or has just failed and has only retries of a class to
 // start. The key must be able to start a job of that class.
 func (x *Index) likelyToFail(k *key, c class) bool {
-	if k.failures == 0 {
+	owner := x.owner(k)
+	if owner.failures == 0 {
 		return false
 	}
-	return k.failing() || x.nodes.at(x.nextOf(k, c, true)).history != untried
+	return owner.failing() || x.nodes.at(x.nextOf(k, c, true)).history != untried
 }
 
 // carryOver moves the turns that a class has left into the next round, up to a limit.

@@ -38,3 +38,34 @@ func (s *slab[T, N]) remove(n N) {
 		*s = slab[T, N]{}
 	}
 }
+
+// side has further fields for the items of a slab. It takes no memory until one is written.
+type side[T comparable, N ~uint32] struct{ chunks []*[slabChunk]T }
+
+func (s *side[T, N]) get(n N) (item T) {
+	if c := int(n / slabChunk); c < len(s.chunks) && s.chunks[c] != nil {
+		return s.chunks[c][n%slabChunk]
+	}
+	return item
+}
+
+func (s *side[T, N]) at(n N) *T {
+	c := int(n / slabChunk)
+	for c >= len(s.chunks) {
+		s.chunks = append(s.chunks, nil)
+	}
+	if s.chunks[c] == nil {
+		s.chunks[c] = new([slabChunk]T)
+	}
+	return &s.chunks[c][n%slabChunk]
+}
+
+// remove follows the slab's, after which that has remaining items.
+func (s *side[T, N]) remove(n N, remaining int) {
+	var zero T
+	if remaining == 0 && len(s.chunks) > 1 {
+		s.chunks = nil
+	} else if s.get(n) != zero {
+		*s.at(n) = zero
+	}
+}

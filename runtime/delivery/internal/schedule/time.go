@@ -38,18 +38,30 @@ func (x *Index) Advance(now int64, onDue func(ID)) {
 	}
 }
 
-// Expire is Advance for Expires: it sets jobs aside, and tells onExpired about each.
+// Expire is Advance for Expires: it sets jobs aside, and tells onExpired about each. It does the same
+// with the jobs that are Superseded.
 func (x *Index) Expire(now int64, onExpired func(ID)) {
+	x.supersede(onExpired)
 	for range advanceBatch {
 		id := x.nodes.first(byExpires, x.expiring)
 		if id == 0 || x.nodes.at(id).expires > now {
 			return
 		}
-		x.nodes.detach(byExpires, &x.expiring, id)
-		x.nodes.insert(byExpires, &x.expired, id)
-		x.move(id, expired)
+		x.setAside(id)
 		onExpired(id)
 	}
+}
+
+func (x *Index) setAside(id ID) {
+	n := x.nodes.at(id)
+	if n.expires != 0 {
+		x.nodes.detach(byExpires, &x.expiring, id)
+	}
+	x.nodes.insert(byExpires, &x.expired, id)
+	k := x.beginEdit(n.key)
+	x.setState(k, id, expired)
+	n.key = x.owner(k).id // its lane may end before it
+	x.endEdit(k)
 }
 
 // Expired yields the jobs that Expire has set aside. The caller must not change the Index meanwhile.
@@ -76,6 +88,9 @@ func (x *Index) NextDeadline() int64 {
 
 // NextExpiry returns when Expire has work next, or math.MaxInt64.
 func (x *Index) NextExpiry() int64 {
+	if len(x.followed) > 0 && !x.holding() {
+		return 0
+	}
 	if id := x.nodes.first(byExpires, x.expiring); id != 0 {
 		return x.nodes.at(id).expires
 	}
@@ -83,11 +98,17 @@ func (x *Index) NextExpiry() int64 {
 }
 
 // Oldest returns the lowest sequence of the jobs without a NotBefore, and the earliest NotBefore of
-// the other due jobs. Each is 0 if there is no such job.
+// the other due jobs. Each is 0 if there is no such job. It leaves out the jobs of limited tasks, and
+// up to scanLimit that wait for their name.
 func (x *Index) Oldest() (seq, notBefore int64) {
-	if id := x.nodes.first(bySeq, x.untimed); id != 0 {
-		seq = x.nodes.at(id).seq
-	}
+	seen := 0
+	x.nodes.ascend(bySeq, x.untimed, start, func(id ID) bool {
+		seen++
+		if n := x.nodes.at(id); n.state != locked || seen > scanLimit {
+			seq = n.seq
+		}
+		return seq == 0
+	})
 	if id := x.nodes.first(byNotBefore, x.times[due]); id != 0 {
 		notBefore = x.nodes.at(id).notBefore
 	}

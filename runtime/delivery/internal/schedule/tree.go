@@ -11,7 +11,12 @@ const (
 	orders
 )
 
-// position is where a node stands in an order. place is set only in byRank.
+// byLock sorts the waiters of a lock. They are in no tree of byNotBefore, and so use its links.
+const byLock = orders + byNotBefore
+
+func (n *node) children(o order) *[2]ID { return &n.links[o%orders] }
+
+// position is where a node stands in an order. place is set only in byRank and byLock.
 type position struct{ value, place, seq int64 }
 
 func (p position) before(q position) bool {
@@ -40,6 +45,8 @@ func (f *forest) position(o order, n *node) position {
 			return position{int64(n.rank), n.notBefore, n.seq}
 		}
 		return position{int64(n.rank), f.placeOf(n), n.seq}
+	case byLock:
+		return position{place: f.placeOf(n), seq: n.seq}
 	case byNotBefore:
 		return position{value: n.notBefore, seq: n.seq}
 	case byExpires:
@@ -94,9 +101,9 @@ func height(id ID) uint32 {
 func (f *forest) toward(o order, id ID, p position) *ID {
 	n := f.at(id)
 	if p.before(f.position(o, n)) {
-		return &n.links[o][left]
+		return &n.children(o)[left]
 	}
-	return &n.links[o][right]
+	return &n.children(o)[right]
 }
 
 func (f *forest) insert(o order, root *ID, id ID) {
@@ -107,12 +114,12 @@ func (f *forest) insert(o order, root *ID, id ID) {
 	}
 	rest := *root
 	*root = id
-	lower, higher := &n.links[o][left], &n.links[o][right]
+	lower, higher := &n.children(o)[left], &n.children(o)[right]
 	for rest != 0 {
 		if r := f.at(rest); p.before(f.position(o, r)) {
-			*higher, higher, rest = rest, &r.links[o][left], r.links[o][left]
+			*higher, higher, rest = rest, &r.children(o)[left], r.children(o)[left]
 		} else {
-			*lower, lower, rest = rest, &r.links[o][right], r.links[o][right]
+			*lower, lower, rest = rest, &r.children(o)[right], r.children(o)[right]
 		}
 	}
 	*lower, *higher = 0, 0
@@ -124,13 +131,13 @@ func (f *forest) detach(o order, root *ID, id ID) {
 	for p := f.position(o, n); *root != id; {
 		root = f.toward(o, *root, p)
 	}
-	lower, higher := n.links[o][left], n.links[o][right]
+	lower, higher := n.children(o)[left], n.children(o)[right]
 	for lower != 0 && higher != 0 {
 		if height(lower) > height(higher) {
-			*root, root = lower, &f.at(lower).links[o][right]
+			*root, root = lower, &f.at(lower).children(o)[right]
 			lower = *root
 		} else {
-			*root, root = higher, &f.at(higher).links[o][left]
+			*root, root = higher, &f.at(higher).children(o)[left]
 			higher = *root
 		}
 	}
@@ -139,7 +146,7 @@ func (f *forest) detach(o order, root *ID, id ID) {
 
 // first returns the lowest node of a tree, or 0.
 func (f *forest) first(o order, root ID) (id ID) {
-	for ; root != 0; root = f.at(root).links[o][left] {
+	for ; root != 0; root = f.at(root).children(o)[left] {
 		id = root
 	}
 	return id
@@ -149,9 +156,9 @@ func (f *forest) first(o order, root ID) (id ID) {
 func (f *forest) around(o order, root ID, p position) (lower, higher ID) {
 	for root != 0 {
 		if n := f.at(root); f.position(o, n).before(p) {
-			lower, root = root, n.links[o][right]
+			lower, root = root, n.children(o)[right]
 		} else {
-			higher, root = root, n.links[o][left]
+			higher, root = root, n.children(o)[left]
 		}
 	}
 	return lower, higher
@@ -161,10 +168,10 @@ func (f *forest) around(o order, root ID, p position) (lower, higher ID) {
 func (f *forest) ascend(o order, root ID, p position, visit func(ID) bool) bool {
 	for root != 0 {
 		n := f.at(root)
-		if !f.position(o, n).before(p) && !(f.ascend(o, n.links[o][left], p, visit) && visit(root)) {
+		if !f.position(o, n).before(p) && !(f.ascend(o, n.children(o)[left], p, visit) && visit(root)) {
 			return false
 		}
-		root = n.links[o][right]
+		root = n.children(o)[right]
 	}
 	return true
 }

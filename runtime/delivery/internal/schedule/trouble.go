@@ -38,14 +38,14 @@ func (x *Index) FindKey(t Trouble, preferred protocol.KeyHash) protocol.KeyHash 
 // WaitingJob returns the sequence of a waiting job of a key, or 0. It may visit every job.
 func (x *Index) WaitingJob(hash protocol.KeyHash) int64 {
 	k := x.lookUp(hash)
-	if k == nil || k.waiting() == 0 {
+	if k == nil || x.waiting(k) == 0 {
 		return 0
 	}
 	if k.lane != 0 {
 		return x.nodes.at(k.lane).seq
 	}
 	for id := ID(1); id <= x.nodes.last; id++ {
-		if n := x.nodes.at(id); n.state.waiting() && n.key == k.id {
+		if n := x.nodes.at(id); n.state.waiting() && x.keys.at(n.key).hash == hash {
 			return n.seq
 		}
 	}

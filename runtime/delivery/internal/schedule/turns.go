@@ -1,6 +1,9 @@
 package schedule
 
-import "github.com/workpulling/workpulling/runtime/protocol"
+import (
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
+)
 
 // class is a priority, numbered from the highest.
 type class uint8
@@ -35,17 +38,12 @@ func classOf(p protocol.Priority) class {
 	}
 }
 
-// turns is the ring of the keys that have a runnable job of one class. A key that has none any more
-// keeps its place until it comes to the front.
+// turns is the state of one class. Its ring has the lanes of the tasks without limits.
 type turns struct {
-	front   keyID
-	keys    int
+	ring
 	credit  int // turns left in this round
 	carried int // turns that Yield has put off until the next round
 }
-
-// ringLinks are zero for a key outside the ring.
-type ringLinks struct{ prev, next keyID }
 
 // Next returns the job whose turn it is, or 0 if no job is runnable.
 //
@@ -53,6 +51,16 @@ type ringLinks struct{ prev, next keyID }
 // normal priority and no key; plainTurn reports such a turn, and id may then be 0. untriedFirst
 // prefers a key's untried jobs to its retries; otherwise the older one goes first.
 func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
+	for {
+		id, plainTurn = x.nextInRound(plain, untriedFirst)
+		if !x.lostPlace(id) {
+			return id, plainTurn
+		}
+		x.move(id, due)
+	}
+}
+
+func (x *Index) nextInRound(plain, untriedFirst bool) (id ID, plainTurn bool) {
 	if x.sums.runnable == 0 {
 		return 0, plain
 	}
@@ -69,9 +77,12 @@ func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
 }
 
 func (x *Index) nextInClass(c class, plain, untriedFirst bool) (id ID, plainTurn bool) {
-	for t := &x.turns[c]; t.front != 0; {
-		k := x.keys.at(t.front)
+	for r := x.nextRing(c); r != nil; r = x.nextRing(c) {
+		k := x.keys.at(r.front)
 		if id, plainTurn = x.turnOf(k, c, plain, untriedFirst); id != 0 || plainTurn {
+			if starved := x.starvedOfTask(x.taskOf(k), untriedFirst); starved != 0 {
+				return starved, false
+			}
 			if starved := x.starved(k, c, plain); starved != c {
 				return x.turnOf(k, starved, plain, untriedFirst)
 			}
@@ -88,7 +99,7 @@ func (x *Index) turnOf(k *key, c class, plain, untriedFirst bool) (id ID, plainT
 	if x.sumsOf(k).runnable > 0 {
 		id = x.nextOf(k, c, untriedFirst)
 	}
-	return id, plain && c == normal && k.hash == 0
+	return id, plain && c == normal && k.hash == 0 && !k.unlisted()
 }
 
 // starved returns a class that a key has passed over for a whole round, or else the class of its turn. The
@@ -102,20 +113,41 @@ func (x *Index) starved(k *key, turn class, plain bool) class {
 	return turn
 }
 
-// Charge counts a turn against a priority and a key. Call it before Remove.
-func (x *Index) Charge(hash protocol.KeyHash, p protocol.Priority) {
-	c := classOf(p)
-	t := &x.turns[c]
-	t.credit = max(0, t.credit-1)
-	if t.front != 0 && x.keys.at(t.front).hash == hash {
-		t.front = x.keys.at(t.front).rings[c].next
+// starvedOfTask returns a job of a class that a task has passed over for a whole round, or 0.
+func (x *Index) starvedOfTask(id TaskID, untriedFirst bool) ID {
+	if id == 0 {
+		return 0
 	}
+	t := x.task(id)
+	for c := range classes {
+		if t.passed[c] < Round {
+			continue
+		}
+		if job := x.firstOfRing(c, &t.rings[c], untriedFirst); job != 0 {
+			return job
+		}
+	}
+	return 0
+}
+
+// Charge counts a turn against a priority, a task and a key. Call it before Remove.
+func (x *Index) Charge(hash protocol.KeyHash, task TaskID, p protocol.Priority) {
+	c := classOf(p)
+	x.turns[c].credit = max(0, x.turns[c].credit-1)
 	for higher := range c { // a class that had nothing to run goes first when it has
-		if x.turns[higher].keys == 0 {
+		if x.nextRing(higher) == nil {
 			x.turns[higher].credit = weights[higher]
 		}
 	}
-	k := x.keys.at(x.keys.enter(hash))
+	if task != 0 {
+		x.task(task).charge(c)
+	}
+	k := x.findLane(x.keys.at(x.enterKey(hash, task)), task)
+	r := x.ringOf(c, k)
+	if r.front == k.id {
+		r.front = k.rings[c].next
+	}
+	x.chargeRing(c, r)
 	limited := hash != 0 && x.limits.PerKey > 0
 	k.passed[c] = 0
 	for lower := c + 1; lower < classes; lower++ {
@@ -125,35 +157,56 @@ func (x *Index) Charge(hash protocol.KeyHash, p protocol.Priority) {
 	}
 }
 
+func (t *task) charge(served class) {
+	for c := range classes {
+		if c == served || t.rings[c].keys == 0 {
+			t.passed[c] = 0
+		} else {
+			t.passed[c] = min(t.passed[c]+1, Round)
+		}
+	}
+}
+
 // Refund gives back the turn of a job that did not start, and that waits again.
-func (x *Index) Refund(hash protocol.KeyHash, p protocol.Priority) {
+func (x *Index) Refund(hash protocol.KeyHash, task TaskID, p protocol.Priority) {
 	c := classOf(p)
-	t := &x.turns[c]
-	k := x.keys.at(x.keys.enter(hash))
-	t.credit = min(t.credit+1, 2*weights[c])
+	x.turns[c].credit = min(x.turns[c].credit+1, 2*weights[c])
+	k := x.findLane(x.keys.at(x.enterKey(hash, task)), task)
 	x.leaveRing(c, k)
 	x.joinRing(c, k)
-	t.front = k.id
+	x.putFirst(c, x.ringOf(c, k), k.id)
 }
 
 // HasHigh reports whether a job of high priority may be runnable.
-func (x *Index) HasHigh() bool { return x.sums.runnable > 0 && x.turns[high].front != 0 }
+func (x *Index) HasHigh() bool { return x.sums.runnable > 0 && x.nextRing(high) != nil }
 
 // Upcoming visits about n due jobs that are likely to have the next turns, until visit returns
 // false. visit must not change the Index.
 func (x *Index) Upcoming(n int, visit func(ID) bool) {
-	total := 0
-	for c := range classes {
-		total += weights[c] * min(1, x.turns[c].keys)
+	type classRing struct {
+		*ring
+		class class
+	}
+	upcoming, total := make([]classRing, 0, classes), 0
+	add := func(c class, r *ring) {
+		if r.keys > 0 {
+			upcoming = append(upcoming, classRing{r, c})
+			total += weights[c]
+		}
 	}
 	for c := range classes {
-		t := x.turns[c]
-		if t.keys == 0 {
-			continue
+		add(c, &x.turns[c].ring)
+		for _, t := range x.tasks {
+			if t.Stop != waits.TaskSuspended { // a task that is full now would hold up the others with its read
+				add(c, &t.rings[c])
+			}
 		}
+	}
+	for _, r := range upcoming {
+		c := r.class
 		share := n*weights[c]/total + 1
-		for k, i := x.keys.at(t.front), 0; i < min(share, t.keys); k, i = x.keys.at(k.rings[c].next), i+1 {
-			if !x.upcomingOf(k, c, (share+t.keys-1)/t.keys, visit) {
+		for k, i := x.keys.at(r.front), 0; i < min(share, r.keys); k, i = x.keys.at(k.rings[c].next), i+1 {
+			if !x.upcomingOf(k, c, (share+r.keys-1)/r.keys, visit) {
 				return
 			}
 		}
@@ -217,50 +270,5 @@ func (x *Index) StartRound() {
 		t := &x.turns[c]
 		t.credit = weights[c] + t.carried
 		t.carried = 0
-	}
-}
-
-// joinRings enters a key with room into the ring of each class of which it has a job.
-func (x *Index) joinRings(k *key) {
-	for c := range classes {
-		if k.rings[c].next == 0 && x.nextOf(k, c, true) != 0 {
-			x.joinRing(c, k)
-			if x.setMissed(c, k, false) {
-				x.turns[c].front = k.id
-			}
-		}
-	}
-}
-
-// joinRing puts a key at the back of a ring, unless it is in it.
-func (x *Index) joinRing(c class, k *key) {
-	if k.rings[c].next != 0 {
-		return
-	}
-	t := &x.turns[c]
-	if t.keys++; t.front == 0 {
-		t.front = k.id
-		k.rings[c] = ringLinks{k.id, k.id}
-		return
-	}
-	front := &x.keys.at(t.front).rings[c]
-	k.rings[c] = ringLinks{front.prev, t.front}
-	x.keys.at(front.prev).rings[c].next = k.id
-	front.prev = k.id
-}
-
-func (x *Index) leaveRing(c class, k *key) {
-	links := k.rings[c]
-	t := &x.turns[c]
-	if links.next == 0 {
-		return
-	}
-	x.keys.at(links.prev).rings[c].next = links.next
-	x.keys.at(links.next).rings[c].prev = links.prev
-	k.rings[c] = ringLinks{}
-	if t.keys--; t.keys == 0 {
-		t.front = 0
-	} else if t.front == k.id {
-		t.front = links.next
 	}
 }

@@ -14,20 +14,21 @@ import (
 // Batch is a validated queue.Batch without the payloads. A Batch from Check shares no memory with
 // the caller, so a store may use it after the caller has stopped waiting.
 type Batch struct {
-	cursor      int64
-	copied      []submission
-	borrowed    []queue.StoreRequest // set by Borrow instead of copied
-	accepts     []queue.JobRef
-	attempts    []queue.AttemptRecord
-	deadLetters []queue.DeadLetterRequest
-	confirms    []queue.JobRef
-	history     []queue.JobAttempt
-	reschedules []queue.Reschedule
-	checkpoints []queue.Checkpoint
-	results     []queue.JobResult
-	cancels     []queue.Cancel
-	callbacks   bool
-	workers     []protocol.Incarnation
+	cursor       int64
+	copied       []submission
+	borrowed     []queue.StoreRequest // set by Borrow instead of copied
+	accepts      []queue.JobRef
+	attempts     []queue.AttemptRecord
+	deadLetters  []queue.DeadLetterRequest
+	confirms     []queue.JobRef
+	history      []queue.JobAttempt
+	reschedules  []queue.Reschedule
+	checkpoints  []queue.Checkpoint
+	results      []queue.JobResult
+	cancels      []queue.Cancel
+	callbacks    bool
+	failureTasks map[string]string
+	workers      []protocol.Incarnation
 }
 
 type submission struct {
@@ -83,7 +84,7 @@ func Borrow(b queue.Batch) (Batch, error) {
 	}
 	checked := Batch{
 		cursor: b.Cursor, borrowed: b.Stores, accepts: b.Accepts, attempts: b.Attempts, deadLetters: b.DeadLetters, confirms: b.Confirms,
-		reschedules: b.Reschedules, cancels: b.Cancels, callbacks: b.Callbacks, workers: workers,
+		reschedules: b.Reschedules, cancels: b.Cancels, callbacks: b.Callbacks, failureTasks: b.FailureTasks, workers: workers,
 	}
 	if err := checked.copyOutputs(&b); err != nil {
 		return Batch{}, err

@@ -70,15 +70,25 @@ func (p *planner) addToOutcome(a *queue.JobAttempt) bool {
 	return o.holds(&a.Attempt)
 }
 
-// callbacksOf returns a callback for each job whose outcome is new. A job that one batch both
-// dead-letters and confirms has only the later outcome.
-func callbacksOf(changes []Change, now time.Time) (callbacks []queue.Callback) {
+// callbacksOf returns the callbacks that a batch asks for, for each job whose outcome is new. A job that
+// one batch both dead-letters and confirms has only the later outcome.
+func callbacksOf(batch *Batch, changes []Change, now time.Time) (callbacks []queue.Callback) {
 	for i := range changes {
-		if e := &changes[i].After; e.Status != Stored && e.Status != changes[i].Before.Status && !changes[i].Forgets() {
-			callbacks = append(callbacks, queue.Callback{
-				JobRef: e.JobRef, Status: e.Status.String(), Attempts: e.Attempts, Reason: e.Reason,
-				Key: e.Details.Value().Schedule.Key, Type: e.Details.Value().Type, At: now,
-			})
+		e := &changes[i].After
+		if e.Status == Stored || e.Status == changes[i].Before.Status || changes[i].Forgets() {
+			continue
+		}
+		c := queue.Callback{
+			JobRef: e.JobRef, Status: e.Status.String(), Attempts: e.Attempts, Reason: e.Reason,
+			Key: e.Details.Value().Schedule.Key, Type: e.Details.Value().Type, At: now,
+		}
+		if batch.callbacks {
+			callbacks = append(callbacks, c)
+		}
+		if task := batch.failureTasks[c.Type]; task != "" && e.Status == DeadLettered && !protocol.IsFailureJob(e.MessageID) {
+			c.Status = queue.StatusFailureJob
+			c.Type = task
+			callbacks = append(callbacks, c)
 		}
 	}
 	return callbacks

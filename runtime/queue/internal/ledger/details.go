@@ -40,7 +40,7 @@ func (d *Details) Settled(status Status) *Details {
 	if d == nil {
 		return nil
 	}
-	rest := Details{Schedule: protocol.Schedule{Key: d.Schedule.Key, Priority: d.Schedule.Priority}, Type: d.Type}
+	rest := Details{Schedule: protocol.Schedule{Key: d.Schedule.Key, Priority: d.Schedule.Priority, Unique: d.Schedule.Unique}, Type: d.Type}
 	if status == Cancelled {
 		rest.Submitter = d.Submitter
 	}

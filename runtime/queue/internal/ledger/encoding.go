@@ -25,12 +25,12 @@ const (
 	flagNotBefore = 1 << 3
 	flagExpires   = 1 << 4
 	flagPlace     = 1 << 5
-	flagReserved  = 1 << 6 // for the name of a unique job
+	flagUnique    = 1 << 6
 	flagType      = 1 << 7
 )
 
-// AppendDetails appends the key, the submitter, the flags, and the times, the place and the type that are
-// set, or nothing for nil. The key is first so that a database can match it as a prefix.
+// AppendDetails appends the key, the submitter, the flags, and the times, the place, the unique name and the type
+// that are set, or nothing for nil. The key is first so that a database can match it as a prefix.
 func AppendDetails(b []byte, d *Details) []byte {
 	if d == nil {
 		return b
@@ -52,6 +52,10 @@ func AppendDetails(b []byte, d *Details) []byte {
 	if place := d.Schedule.Place; place != 0 {
 		b[flags] |= flagPlace
 		b = binary.AppendUvarint(b, uint64(place))
+	}
+	if unique := d.Schedule.Unique; unique != 0 {
+		b[flags] |= flagUnique
+		b = binary.BigEndian.AppendUint64(b, uint64(unique))
 	}
 	if d.Type != "" {
 		b[flags] |= flagType
@@ -78,11 +82,20 @@ func DecodeDetails(b []byte) (*Details, error) {
 	if flags&flagPlace != 0 {
 		d.Schedule.Place = int64(r.Count())
 	}
+	if flags&flagUnique != 0 {
+		d.Schedule.Unique = r.uniqueName()
+	}
 	if flags&flagType != 0 {
 		d.Type = r.Text()
 	}
-	r.Failed = r.Failed || flags&flagReserved != 0 || d.Schedule.Priority > protocol.PriorityLow
+	r.Failed = r.Failed || d.Schedule.Priority > protocol.PriorityLow
 	return finish(&r, "details", NewDetails(d))
+}
+
+func (r *reader) uniqueName() protocol.KeyHash {
+	var name [8]byte
+	copy(name[:], r.Bytes(len(name)))
+	return protocol.KeyHash(binary.BigEndian.Uint64(name[:]))
 }
 
 // partsFollow is added to the number of an attempt that has a log or an input. No number is that high.

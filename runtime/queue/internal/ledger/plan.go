@@ -149,8 +149,8 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 		plan.Checkpoints = p.lastCheckpoints(plan.Checkpoints)
 	}
 	plan.Changes, plan.Result, plan.planner = p.changes(), queue.Result{Cursor: p.cursor, Stores: stores}, p
-	if batch.callbacks {
-		plan.Callbacks = callbacksOf(plan.Changes, p.now)
+	if batch.callbacks || len(batch.failureTasks) > 0 {
+		plan.Callbacks = callbacksOf(batch, plan.Changes, p.now)
 	}
 	return plan, nil
 }
@@ -268,6 +268,8 @@ func (p *planner) append(job int, s submission) int64 {
 	c.Job, c.After = job, Entry{
 		MessageID: s.id, StoreSeq: p.cursor,
 		Digest: s.digest, Status: Stored, PayloadBytes: s.payloadBytes, StoredAt: p.now,
+		// The caller of a merge has another id, so no repeat after a crash would acknowledge this one.
+		Accepted: s.replaces != nil && s.replaces.Merge,
 	}
 	if s.scheduled() {
 		c.After.Details = &Details{Schedule: scheduleOf(*s.schedule), Type: s.jobType, Submitter: s.submitter}
