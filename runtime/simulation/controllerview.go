@@ -27,6 +27,7 @@ type controllerView struct {
 	dispatch *dispatchView
 	recovery *claimView
 	features *featureView
+	tasks    *taskView
 	figures  *statsView
 }
 
@@ -38,6 +39,7 @@ func newControllerView(p *producer) *controllerView {
 	v.dispatch = newDispatchView(v)
 	v.recovery = newClaimView(v)
 	v.features = newFeatureView(v)
+	v.tasks = &taskView{controllerView: v}
 	v.figures = &statsView{controllerView: v, mostMemory: p.config.MemoryBytes}
 	return v
 }
@@ -70,6 +72,8 @@ func (v *controllerView) before(event delivery.Event) {
 		v.redriven(e)
 	case delivery.RunNowRequested:
 		v.features.forgetDelay(e.Ref.StoreSeq)
+	case delivery.SuspendTasks:
+		v.tasks.suspended = e.Names
 	}
 }
 
@@ -102,6 +106,9 @@ func (v *controllerView) after(event delivery.Event, actions []delivery.Action) 
 		v.intake.offered(e, actions)
 	}
 	v.features.noteReplacements(event)
+	if v.w.hasTasks() {
+		v.tasks.observe()
+	}
 	dispatched := false
 	for _, action := range actions {
 		switch a := action.(type) {
@@ -109,8 +116,9 @@ func (v *controllerView) after(event delivery.Event, actions []delivery.Action) 
 			v.loading, v.loadOp = true, a.Op
 		case delivery.ApplyBatch:
 			v.writes.apply(a)
+			v.tasks.checkFailureTasks(a.Batch)
 		case delivery.ReadJobs:
-			if v.reading != 0 {
+			if v.reading != 0 && !v.w.hasTasks() { // the pass over the jobs of tasks has reads of its own
 				v.w.violate("action", "%s has two reads in flight", v.p.name)
 			}
 			v.reading = a.Op
@@ -194,7 +202,10 @@ func (v *controllerView) jobSettled(a delivery.JobSettled) {
 	if a.Cancelled && !f.replaced && (!f.cancelStored || f.confirms > 0) {
 		v.w.violate("cancel", "%s says that %v is cancelled, which it is not", v.p.name, a.Ref)
 	}
-	if !a.DeadLettered && !a.Cancelled && !f.finished(v.w.ledger) {
+	if a.Merged && !f.replaced {
+		v.w.violate("unique", "%s says that %v is merged, which it is not", v.p.name, a.Ref)
+	}
+	if !a.DeadLettered && !a.Cancelled && !a.Merged && !f.finished(v.w.ledger) {
 		v.w.violate("I-8", "%s says that %v is confirmed, no handler finished it", v.p.name, a.Ref)
 	}
 }

@@ -110,6 +110,9 @@ func (v *dispatchView) dispatched(b *bindingView, d protocol.Delivery) {
 	v.recovery.checkGuards(b, ref)
 	v.checkElsewhere(fresh, d)
 	v.features.dispatched(f, d)
+	if v.w.hasTasks() && v.newest() {
+		v.tasks.checkDispatch(f, d, fresh)
+	}
 	v.latest[ref.MessageID] = fresh
 	v.dispatches = append(v.dispatches, fresh)
 	if v.finished[ref] && v.newest() {

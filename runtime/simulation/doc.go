@@ -36,7 +36,8 @@
 // rollback.go has the invariants of a store that forgets a suffix of its writes.
 // features.go adds scheduling, cancellations, results, checkpoints and callbacks to a third of the
 // seeds. featureview.go checks their rules at the machines, featureledger.go at the queue, and
-// faultless.go at handler starts. replacement.go replaces jobs in half of those seeds.
+// faultless.go at handler starts. replacement.go replaces jobs in half of those seeds, and tasks.go
+// adds the limits of tasks, unique names and failure tasks to a third.
 // The queue has the job features also where no job uses them, except in a tenth of the seeds.
 //
 // class.go lists the misfortunes of the contract and the faults that stand for them; test/README.md says what is not

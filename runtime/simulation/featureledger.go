@@ -73,7 +73,9 @@ func (l *ledger) cancelled(c queue.Cancel) {
 	if f == nil || f.settled {
 		return
 	}
-	if !f.cancelAsked {
+	if !f.cancelAsked && l.superseded(f) {
+		l.w.meet(metSuperseded)
+	} else if !f.cancelAsked {
 		l.w.violate("cancel", "%v is cancelled, and nobody asked for that", f.ref)
 	}
 	if !f.cancelStored {
@@ -87,20 +89,24 @@ func (l *ledger) cancelled(c queue.Cancel) {
 }
 
 // checkOutcomes reads back what a commit has stored with the ends of its jobs.
-func (l *ledger) checkOutcomes() {
+func (l *ledger) checkOutcomes(b queue.Batch) {
 	outcomes := l.outcomes
 	l.outcomes = l.outcomes[:0]
 	if l.w.features == nil || len(outcomes) == 0 {
 		return
 	}
 	q := l.w.store.(*memoryQueue).inner
-	callbacks, _, err := q.ListCallbacks(context.Background(), l.lastCallback, len(outcomes)+1)
+	callbacks, _, err := q.ListCallbacks(context.Background(), l.lastCallback, 2*len(outcomes)+1)
+	if len(callbacks) > 0 {
+		l.lastCallback = callbacks[len(callbacks)-1].Number
+	}
+	callbacks = l.checkFailureRequests(b, outcomes, callbacks)
 	if want := l.w.features.callbacks; err != nil || want && len(callbacks) != len(outcomes) || !want && len(callbacks) > 0 {
 		l.w.violate("callback", "the outcomes %v have %d callbacks: %v", outcomes, len(callbacks), err)
 	}
 	for _, c := range callbacks {
 		l.w.meet(metCallback)
-		if l.lastCallback = c.Number; !slices.Contains(outcomes, outcome{c.JobRef, c.Status}) {
+		if !slices.Contains(outcomes, outcome{c.JobRef, c.Status}) {
 			l.w.violate("callback", "a callback says that %v is %s, the outcomes are %v", c.JobRef, c.Status, outcomes)
 		}
 	}

@@ -42,6 +42,10 @@ const (
 
 	metReplaced       = "waiting job replaced"
 	metReplacedLetter = "dead letter replaced"
+
+	metTaskLimitReached = "task's limit reached"
+	metSuperseded       = "unique job superseded"
+	metFailureJob       = "failure job asked for"
 )
 
 // Situations lists the keys of Counts.Situations.
@@ -49,6 +53,7 @@ var Situations = []string{
 	metClockStep, metLimitsChanged, metScheduled, metStoredDelay, metRunNow, metExpired, metLimitReached,
 	metBlockedKey, metOvertaking, metFailingKey, metCancelled, metHandlerTold, metSuccessStood, metResult, metLargeResult,
 	metCallback, metResumed, metFenced, metSettlingLimit, metAcceptWaited, metReplaced, metReplacedLetter,
+	metTaskLimitReached, metSuperseded, metFailureJob,
 }
 
 // maxResult is the result limit of the flows that keep results. Handlers exceed it on purpose.
@@ -70,6 +75,8 @@ type features struct {
 	requestEvery       time.Duration
 	// failingKey, unless empty, is a key whose every job fails until the storm ends.
 	failingKey string
+	// revisions is nil unless jobs have tasks.
+	revisions []*protocol.TaskTable
 }
 
 // failingKeyEvery is the share of the faultless seeds in which the busiest key fails.
@@ -125,6 +132,9 @@ func (w *flow) addOptions(sub *submission) {
 		}
 		sub.job.Headers[header] = value
 	}
+	if w.hasTasks() {
+		w.addTask(sub, set)
+	}
 	at := func(d time.Duration) string { return wallEpoch.Add(d).UTC().Format(time.RFC3339Nano) }
 	if w.chance(f.keyed) {
 		// The first key is a heavy user's.
@@ -155,6 +165,7 @@ func (p *producer) withSchedule(message protocol.FromProducer) protocol.FromProd
 	if m.Schedule, err = protocol.ParseSchedule(m.Job.Headers, p.wall()); err != nil {
 		p.w.violate("handshake", "the options of %s are refused: %v", m.Job.MessageID, err)
 	}
+	m.Schedule = withUniqueName(m.Schedule, m.Job)
 	return m
 }
 

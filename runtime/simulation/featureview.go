@@ -166,23 +166,15 @@ func (v *featureView) checkTime(f *life, d protocol.Delivery) {
 	}
 }
 
-// checkConcurrency counts the other jobs that the controller must assume to be running: those of its
-// bindings, abandoned attempts, and those of workers that it still has to wait for after a restart.
-func (v *featureView) checkConcurrency(f *life) {
-	c := v.p.config
-	perKey := c.KeyConcurrency
-	if c.StrictKeys {
-		perKey = 1
-	}
-	all, ofKey := 1, 1
-	count := func(other *life) {
-		if all++; f.schedule.Key != "" && other.schedule.Key == f.schedule.Key {
-			ofKey++
-		}
-	}
+// mayRunBeside returns the other jobs that the controller must assume to be running: those of its bindings,
+// those of workers that it still has to wait for after a restart, and the abandoned attempts that count.
+// A nil counts takes all of these.
+func (v *featureView) mayRunBeside(f *life, counts func(*deliveryView) bool) (others []*life) {
 	v.abandoned = slices.DeleteFunc(v.abandoned, func(d *deliveryView) bool { return !v.stillRuns(d) })
 	for _, d := range v.abandoned {
-		count(v.w.ledger.bySeq[d.ref.StoreSeq])
+		if counts == nil || counts(d) {
+			others = append(others, v.w.ledger.bySeq[d.ref.StoreSeq])
+		}
 	}
 	for _, other := range v.w.ledger.open {
 		if other == f || v.recovery.proven[other.ref.StoreSeq] {
@@ -191,7 +183,22 @@ func (v *featureView) checkConcurrency(f *life) {
 		d := v.dispatch.latest[other.ref.MessageID]
 		g := v.recovery.guarded(other.ref, "")
 		if d != nil && d.ref == other.ref && !d.heard && v.workers.alive(d.binding) || d == nil && g != nil && g.run != nil && !g.run.done {
-			count(other)
+			others = append(others, other)
+		}
+	}
+	return others
+}
+
+func (v *featureView) checkConcurrency(f *life) {
+	c := v.p.config
+	perKey := c.KeyConcurrency
+	if c.StrictKeys {
+		perKey = 1
+	}
+	all, ofKey := 1, 1
+	for _, other := range v.mayRunBeside(f, nil) {
+		if all++; f.schedule.Key != "" && other.schedule.Key == f.schedule.Key {
+			ofKey++
 		}
 	}
 	switch {

@@ -1,13 +1,18 @@
 package simulation
 
-import "time"
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // flow is one flow of the world: its queue, its producers one after the other, its submitters, and the book of its truth. The
 // workers are the world's: they pull from all its flows. Message ids are the same in every flow, so that a worker meets each of
 // them more than once.
 type flow struct {
 	*world
-	title string
+	storedTasks *protocol.TaskTable
+	title       string
 
 	store      durable
 	stuck      map[string]bool // ids whose confirm the queue refuses for now
@@ -42,6 +47,9 @@ func (w *flow) begin() {
 		if w.seed%replaceEvery == 0 {
 			w.replaceJobs()
 		}
+	}
+	if w.hasTasks() {
+		w.steerTasks()
 	}
 	if w.profile.faultless {
 		w.watchSchedule()

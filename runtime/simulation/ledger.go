@@ -200,7 +200,7 @@ func (l *ledger) applied(p *producer, epoch queue.Epoch, b queue.Batch, r queue.
 	for _, c := range b.Cancels {
 		l.cancelled(c)
 	}
-	l.checkOutcomes()
+	l.checkOutcomes(b)
 }
 
 func (l *ledger) life(ref queue.JobRef) *life {
@@ -228,6 +228,7 @@ func (l *ledger) stored(s queue.StoreRequest, r queue.StoreResult) {
 		l.byID[id], l.bySeq[r.StoreSeq] = f, f
 		if s.Replaces != nil {
 			f.replacesStatus = s.Replaces.Status
+			f.accepted = s.Replaces.Merge
 		}
 		if s.Schedule != nil {
 			f.schedule = *s.Schedule

@@ -107,7 +107,7 @@ func (p *producer) load(a delivery.LoadQueue) {
 	sent := w.now
 	p.run(w.planOperation(false), func() error {
 		state, epoch, rows, err := w.store.load()
-		done = delivery.Loaded{Epoch: epoch, State: state, Plain: w.plainQueue, Rows: rows}
+		done = delivery.Loaded{Epoch: epoch, State: state, Plain: w.plainQueue, Rows: rows, Tasks: w.storedTasks}
 		w.ledger.loaded(done, err)
 		return err
 	}, func(err error) {

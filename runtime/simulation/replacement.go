@@ -56,6 +56,7 @@ func (l *ledger) planReplacement(sub *submission) *protocol.Replacement {
 	if key := old.schedule.Key; key != "" && key == protocol.KeyOf(sub.job.Headers) {
 		r.Place = old.place()
 	}
+	r.Merge = old.schedule.Unique != 0 && status == queue.StatusStored
 	return r
 }
 

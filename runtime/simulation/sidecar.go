@@ -67,6 +67,9 @@ func newSidecar(p *pod) *sidecar {
 
 func (s *sidecar) start() {
 	s.w.note(s.name, "boots in %s", s.pod.name)
+	if s.w.hasTasks() {
+		s.announceTasks()
+	}
 	if s.pod.ready {
 		s.take(delivery.AppReady{Ready: true})
 	}

@@ -76,7 +76,8 @@ func (v *statsView) checkCounts(s *delivery.Stats) {
 		}
 		told++
 		untouched := f.dispatches == 0 && f.redrives == 0 && !f.cancelAsked && !v.features.replaces(f) && f.schedule.Expires.IsZero() && !v.w.ledger.isDamaged(f)
-		if s.WantedSlots == 0 && untouched && f.schedule.Key == "" && !v.p.wall().Before(f.schedule.NotBefore) {
+		unlimited := f.schedule.Key == "" && f.task() == ""
+		if s.WantedSlots == 0 && untouched && unlimited && !v.p.wall().Before(f.schedule.NotBefore) {
 			v.w.violate("counts", "%s wants no slot, and %v could start", v.p.name, f.ref)
 		}
 	}

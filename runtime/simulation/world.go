@@ -139,6 +139,9 @@ func newWorld(seed uint64, options Options) *world {
 		if p.faultless && seed%failingKeyEvery == 0 {
 			w.features.failingKey = "key0"
 		}
+		if !p.faultless && seed/featureEvery%tasksEvery == 0 {
+			w.features.revisions = drawRevisions(rng)
+		}
 	}
 	w.tunables = w.drawTunables()
 	for range max(1, between(rng, w.profile.Flows)) {
