@@ -98,13 +98,14 @@ paths:
         - name: Workpulling-Unique
           in: header
           description: |
-            Stores nothing if an equal unique job of your account waits that no worker has received, and answers 200 with that job's `id`.
-            Send a new id with each call. Either way, a run starts after the call, unless someone cancels or replaces the job.
+            Gives the job a name among those of your account and its type: `name=` and up to 256 bytes of percent-encoded text, or `true` for a name that
+            consists of the job's key, attributes and payload. JSON is compared by its value. Jobs of one name never overlap, and start in order.
 
-            - Jobs are equal if only their ids, times and trace contexts differ. The merged call keeps the earlier job's start time and place.
-            - The producer remembers the 20,000 contents that were submitted last, until it restarts. A forgotten one costs an extra run.
-            - It needs a request with one job, and excludes Workpulling-Replace, -Compare, -Batch, -Not-Before and -Expires. Its capability is unique.
-          schema: {type: boolean}
+            - If a job of the name waits, it takes this request's content, and the answer is 200 with that job's `id`. It keeps its place and the earlier start.
+            - Send a new id with each call. A run with its content or a later one follows, unless someone cancels or replaces the job.
+            - A job that fails or is delayed while a newer one of its name waits is cancelled.
+            - It needs a request with one job, and excludes Workpulling-Replace, -Compare, -Batch, -Not-Before and -Expires. Its capability is unique, and that of names is unique-names.
+          schema: {type: string, pattern: '^(true|false|name=.+)$'}
         - name: Workpulling-Compare
           in: header
           description: >-
@@ -740,7 +741,7 @@ paths:
       description: Needs the verb `create` or `get`. A producer without optional features can answer 404.
       responses:
         '200':
-          description: Among scheduling, cancel, results, checkpoints, inspection, callbacks, unique, replace, replace-by-id, batches and resume. Later releases may add more.
+          description: Among scheduling, cancel, results, checkpoints, inspection, callbacks, unique, unique-names, replace, replace-by-id, batches and resume. Later releases may add more.
           content:
             application/json:
               schema:
