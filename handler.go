@@ -45,6 +45,18 @@ type Delivery struct {
 	Expires time.Time
 	// LastAttempt says that a failure would use up the job's attempts. It can be true more than once.
 	LastAttempt bool
+	// Failure is zero unless the job runs as the OnFailure of a task.
+	Failure JobFailure
+}
+
+// JobFailure says why a failure task runs.
+type JobFailure struct {
+	// ID is that of the dead letter, and Reason why the job became one.
+	ID, Reason string
+}
+
+func failureOf(headers map[string]string) JobFailure {
+	return JobFailure{ID: headers[protocol.HeaderFailed], Reason: headers[protocol.HeaderFailureReason]}
 }
 
 // deliveryOf copies the job, except for its payload, which must belong to this attempt alone.
@@ -52,7 +64,7 @@ func deliveryOf(flow string, d protocol.Delivery) Delivery {
 	return Delivery{
 		ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: d.Job.Data(),
 		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: bytes.Clone(d.Job.Checkpoint),
-		Expires: d.Expires, LastAttempt: d.LastAttempt,
+		Expires: d.Expires, LastAttempt: d.LastAttempt, Failure: failureOf(d.Job.Headers),
 	}
 }
 
@@ -96,9 +108,9 @@ func because(err error, otherwise string) error {
 }
 
 // runHandler calls a handler and converts its answer.
-func runHandler(ctx context.Context, handler Handler, d Delivery) endpoint.Result {
+func runHandler(ctx context.Context, handler Handler, d Delivery, view producerView) endpoint.Result {
 	watched := &watchedContext{Context: ctx}
-	result := resultOf(callHandler(watched, handler, d))
+	result := resultOf(callHandler(watched, handler, d, view))
 	result.Uninterrupted = result.Outcome == protocol.Confirmed && watched.uninterrupted()
 	return result
 }

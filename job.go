@@ -51,11 +51,16 @@ type JobOptions struct {
 	// Key groups jobs, such as those of one tenant, in at most 256 bytes. Keys take turns, and
 	// ProducerOptions.Keys can limit and order the jobs of each.
 	Key string
-	// Unique makes Submit store nothing if an equal unique job waits that no worker has received. The receipt
-	// is then that job's. Either way a run starts after the call, so give each call a new ID.
+	// Unique gives the job a name that consists of its submitter, task, key and payload. Jobs of one name never overlap,
+	// and start in order. If one of them waits, it takes this call's payload, and the receipt is that job's.
+	// Either way a run starts after the call, so give each call a new ID.
 	// It excludes NotBefore and an expiry. Like Lookup, such a Submit makes one attempt, and needs no Acknowledge.
 	Unique bool
+	// UniqueName implies Unique, and takes the place of key and payload in the name. It has at most 256 bytes of printable text.
+	UniqueName string
 }
+
+func (o JobOptions) isUnique() bool { return o.Unique || o.UniqueName != "" }
 
 // Priority is a job's share of the workers when jobs compete. The empty one is PriorityNormal.
 type Priority string
@@ -85,5 +90,8 @@ func (o JobOptions) addTo(headers map[string]string) map[string]string {
 	set(protocol.HeaderExpires, timetext.FormatTime(o.Expires)+timetext.FormatDuration(o.ExpiresIn))
 	set(protocol.HeaderPriority, string(o.Priority))
 	set(protocol.HeaderKey, o.Key)
+	if o.UniqueName != "" {
+		all[protocol.HeaderUnique] = protocol.UniqueNamePrefix + o.UniqueName
+	}
 	return all
 }

@@ -41,7 +41,7 @@ func (c jobClient) Capabilities(ctx context.Context) ([]string, error) {
 // cancelled or is a dead letter. A job that a worker holds, or whose success is on record, is left alone:
 // the verdict is then that of a repeat, and the error ErrConflict if the content differs.
 func (c jobClient) Replace(ctx context.Context, job Job) (Receipt, error) {
-	if job.Options.Unique {
+	if job.Options.isUnique() {
 		return Receipt{}, translated(errUniqueNeedsSubmit)
 	}
 	ctx, release := c.life.bound(ctx)

@@ -110,7 +110,7 @@ type outboxRow struct {
 }
 
 func newOutboxRow(flow string, job Job, now time.Time) (outboxRow, error) {
-	if job.Options.Unique {
+	if job.Options.isUnique() {
 		return outboxRow{}, fmt.Errorf("%w: a job in a transaction cannot be Unique", protocol.ErrInvalid)
 	}
 	if !utf8.Valid(job.Payload) || bytes.ContainsRune(job.Payload, 0) {

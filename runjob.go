@@ -17,7 +17,7 @@ type JobRun struct {
 }
 
 // RunJob tests a handler without a producer. It runs one attempt on the caller's goroutine, with no
-// timeout. To test a cancellation, end ctx with the cause ErrCancelRequested.
+// timeout, and applies no Concurrency, Rate or OnFailure. To test a cancellation, end ctx with the cause ErrCancelRequested.
 func RunJob(ctx context.Context, handler Handler, d Delivery) JobRun {
 	d.Attempt = max(d.Attempt, 1)
 	a := newAppAttempt(ctx, newAppStream(handler), nil)

@@ -38,9 +38,12 @@ func Serve(ctx context.Context, handler Handler) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process
+	tasks := newTaskTable(handler)
 	var logged string
 	for ctx.Err() == nil {
 		s := newAppStream(handler)
+		s.tasks = tasks
+		tasks.announceTo(s.announce)
 		err := s.run(ctx, socket)
 		isNew := s.welcomed || err.Error() != logged
 		if backoff.Sleep(ctx, 250*time.Millisecond) && isNew {
@@ -55,6 +58,7 @@ func Serve(ctx context.Context, handler Handler) error {
 // appStream is one stream of the app API, with the attempts that it has delivered.
 type appStream struct {
 	handler    Handler
+	tasks      *taskTable // nil in RunJob
 	drain      *drainnotice.Tracker
 	wake       chan struct{}    // there is something to send
 	idle       chan *appAttempt // to the goroutines that have finished a job
@@ -65,6 +69,7 @@ type appStream struct {
 	attempts map[uint64]*appAttempt
 	reports  map[uint64]*appv1.Report // unsent; those of one attempt are merged
 	outcomes []*appv1.Outcome         // unsent
+	table    *protocol.TaskTable      // unsent
 	leaving  bool
 }
 
@@ -156,11 +161,15 @@ func (s *appStream) update(change func()) {
 	}
 }
 
+// announce queues a table of tasks, which no later outcome overtakes.
+func (s *appStream) announce(table *protocol.TaskTable) { s.update(func() { s.table = table }) }
+
 // send writes frames until the stream ends. Recv reports the cause of that.
 func (s *appStream) send(stream appv1.Worker_WorkClient) {
 	hello := &appv1.Hello{Version: 1, App: "go", Capabilities: append(protocol.CanCancel.Names(), drainnotice.Capability)}
-	frame := &appv1.AppFrame{Hello: hello, EarlierEnded: true}
-	full := false
+	frame, full := s.nextFrame()
+	frame.Hello = hello
+	frame.EarlierEnded = true
 	for {
 		if frame.SizeVT() > 0 {
 			if err := stream.Send(frame); err != nil {
@@ -183,7 +192,8 @@ func (s *appStream) send(stream appv1.Worker_WorkClient) {
 func (s *appStream) nextFrame() (frame *appv1.AppFrame, full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	frame = &appv1.AppFrame{Leaving: s.leaving}
+	frame = &appv1.AppFrame{Leaving: s.leaving, Tasks: string(s.table.JSON())}
+	s.table = nil
 	room := wire.MaxFrameBytes
 	for id, report := range s.reports {
 		if room > 0 {

@@ -44,6 +44,7 @@ func appDelivery(in *appv1.Delivery) Delivery {
 	for _, header := range in.GetHeaders() {
 		d.Headers[header.GetKey()] = header.GetValue()
 	}
+	d.Failure = failureOf(d.Headers)
 	if expires := d.Headers[protocol.HeaderExpires]; expires != "" {
 		d.Expires, _ = time.Parse(time.RFC3339Nano, expires) // the sidecar wrote it
 	}
@@ -71,7 +72,7 @@ func (a *appAttempt) run(d Delivery) {
 		a.cancel(ErrFenced)
 		a.stream.update(a.queueOutcome)
 	}()
-	a.result = runHandler(ctx, a.stream.handler, d)
+	a.result = runHandler(ctx, a.stream.handler, d, producerView{tasks: a.stream.tasks, limited: a.delivery.GetLimited()})
 	returned = true
 }
 

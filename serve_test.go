@@ -75,10 +75,16 @@ type servedApp struct {
 	stopApp, stopSocket func()
 }
 
-func serveApp(t *testing.T, h Handler) *servedApp {
-	t.Setenv(runtimeconfig.EnvSocket, filepath.Join(testkit.SocketDir(t), "s%"))
+func newServedApp(announce handler.Announce) *servedApp {
 	app := &servedApp{drain: drainnotice.NewTracker(clock.RealClock{})}
-	app.Streams = handler.NewStreams(handler.StreamsOptions{Drain: app.drain})
+	app.Streams = handler.NewStreams(handler.StreamsOptions{Drain: app.drain, Announce: announce})
+	return app
+}
+
+func serveApp(t *testing.T, h Handler) *servedApp { return newServedApp(nil).serve(t, h) }
+
+func (app *servedApp) serve(t *testing.T, h Handler) *servedApp {
+	t.Setenv(runtimeconfig.EnvSocket, filepath.Join(testkit.SocketDir(t), "s%"))
 	app.listen(t)
 	app.stopApp = background(t, func(ctx context.Context) error { return Serve(ctx, h) })
 	testkit.Eventually(t, "the app opens a stream", app.Ready)
@@ -107,10 +113,13 @@ var workers = map[string]func(*testing.T, *Producer, Handler, time.Duration){
 	"Serve": func(t *testing.T, p *Producer, h Handler, timeout time.Duration) {
 		config := delivery.DefaultConsumerConfig()
 		config.HandlerTimeout = timeout
-		worker := endpoint.NewWorker(endpoint.WorkerOptions{
+		var worker *endpoint.Worker
+		app := newServedApp(func(table *protocol.TaskTable) { worker.AnnounceTasks(table) })
+		worker = endpoint.NewWorker(endpoint.WorkerOptions{
 			Config: config, Incarnation: protocol.Incarnation{PodUID: "w", BootNonce: "1"},
-			Flows: []endpoint.Source{{Flow: "shop", Handler: serveApp(t, h).For("shop"), Dial: p.endpoint.Direct(delivery.Worker{PodUID: "w", PodName: "w"})}},
+			Flows: []endpoint.Source{{Flow: "shop", Handler: app.For("shop"), Dial: p.endpoint.Direct(delivery.Worker{PodUID: "w", PodName: "w"})}},
 		})
+		app.serve(t, h)
 		worker.SetAppReady(true)
 		background(t, worker.Run)
 	},

@@ -13,7 +13,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
@@ -161,7 +160,7 @@ type submitter struct {
 		Push(entry endpoint.Submission)
 		PushAll(entries []endpoint.Submission)
 	}
-	unique pb.UniqueJobsClient
+	unique uniqueClient
 	life   *lifecycle
 	slots  *semaphore.Weighted
 	manual bool
@@ -169,6 +168,8 @@ type submitter struct {
 
 	log         logr.Logger
 	warnedAsync atomic.Bool
+	// takesNames is set once the producer is known to support JobOptions.UniqueName.
+	takesNames atomic.Bool
 
 	connection connection // stays empty in a Producer
 
@@ -186,7 +187,7 @@ type submitter struct {
 func (s *submitter) Submit(ctx context.Context, job Job) (Receipt, error) {
 	ctx, release := s.life.bound(ctx)
 	defer release()
-	if job.Options.Unique {
+	if job.Options.isUnique() {
 		return s.submitUnique(ctx, job)
 	}
 	if err := s.acquire(ctx); err != nil {
@@ -204,7 +205,7 @@ func (s *submitter) Submit(ctx context.Context, job Job) (Receipt, error) {
 // SubmitAsync hands a job over and returns at once, or as soon as fewer than MaxPending are without an answer; ctx bounds that wait alone. Jobs
 // that one goroutine submits are stored in that order, as long as no connection breaks and no job waits for credit in vain.
 func (s *submitter) SubmitAsync(ctx context.Context, job Job) (*Pending, error) {
-	if job.Options.Unique {
+	if job.Options.isUnique() {
 		return nil, translated(errUniqueNeedsSubmit)
 	}
 	ctx, release := s.life.bound(ctx)
@@ -275,7 +276,7 @@ func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending)
 		}
 		pending[i].from = s
 		pending[i].warned = &warned
-		if job.Options.Unique {
+		if job.Options.isUnique() {
 			pending[i].Answered(endpoint.Answer{Err: errUniqueNeedsSubmit})
 		} else {
 			entries = append(entries, s.submission(ctx, job, &pending[i]))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ type Task[In, Out any] struct {
 	name, id string
 	function func(context.Context, In) (Out, error)
 	limits   delivery.TaskLimits
+	declared protocol.Task
 }
 
 // TaskOptions are a task's limits. Zero keeps the flow's or worker's value. Durations are 1 ms to 24 h.
@@ -32,6 +34,16 @@ type TaskOptions struct {
 	Timeout  time.Duration
 	// InitialBackoff and MaxBackoff are the first and the longest pause before a retry.
 	InitialBackoff, MaxBackoff time.Duration
+
+	// Concurrency is the most jobs of the task that run at once, on all workers of the flow. With Per, the JSON
+	// name of a top-level field of the input, it counts for each value of that field.
+	Concurrency int
+	Per         string
+	// Rate spaces the task's starts evenly in the whole flow. Write it like "2/s", "100/m", "1000/h" or "5/d".
+	Rate string
+	// OnFailure runs once for each job that becomes a dead letter, also after a timeout, a crash or an expiry. It gets the
+	// job's input, so it must take the same type, json.RawMessage or any. [CurrentJob] has the [JobFailure].
+	OnFailure AnyTask
 }
 
 // NewTask defines a task, whose function ends its job as a [Handler] does. A program that only submits
@@ -49,7 +61,11 @@ func NewTask[In, Out any](name string, function func(context.Context, In) (Out, 
 	if o.Attempts < 0 || !valid(o.Timeout) || !valid(o.InitialBackoff) || !valid(o.MaxBackoff) || !ordered {
 		panic(fmt.Sprintf("workpulling: task %q has %+v; it needs Attempts >= 0, durations of 1ms to 24h, and InitialBackoff <= MaxBackoff", name, o))
 	}
-	return Task[In, Out]{name: name, function: function, limits: delivery.TaskLimits{
+	declared, err := declare[In](name, o)
+	if err != nil {
+		panic("workpulling: " + err.Error())
+	}
+	return Task[In, Out]{name: name, function: function, declared: declared, limits: delivery.TaskLimits{
 		MaxAttempts: int32(min(o.Attempts, maxAttempts)), Timeout: o.Timeout, Backoff: protocol.Backoff{Initial: o.InitialBackoff, Max: o.MaxBackoff},
 	}}
 }
@@ -83,8 +99,8 @@ func (t Task[In, Out]) Job(in In, options ...JobOptions) (Job, error) {
 	if err != nil {
 		return Job{}, fmt.Errorf("%w: the input of task %q: %w", ErrInvalid, t.name, err)
 	}
-	if t.id != "" && optional(options).Unique {
-		return Job{}, fmt.Errorf("%w: task %q has both an ID and Unique; an ID would drop later calls, so remove WithID", ErrInvalid, t.name)
+	if t.id != "" && optional(options).isUnique() {
+		return Job{}, fmt.Errorf("%w: task %q has both an ID and Unique or UniqueName; an ID would drop later calls, so remove WithID", ErrInvalid, t.name)
 	}
 	if t.id == "" {
 		t.id = uuid.NewV7().String() // IDs that rise with the time share the pages of a queue's index
@@ -95,40 +111,89 @@ func (t Task[In, Out]) Job(in In, options ...JobOptions) (Job, error) {
 
 // AnyTask is a [Task] with any input and result.
 type AnyTask interface {
-	addTo(handlers map[string]Handler)
+	definition() taskDefinition
+}
+
+// taskDefinition is a task without its type parameters.
+type taskDefinition struct {
+	protocol.Task
+	input   reflect.Type
+	handler Handler // nil without a function
+}
+
+func (t Task[In, Out]) definition() taskDefinition {
+	definition := taskDefinition{Task: t.declared, input: reflect.TypeFor[In]()}
+	if t.function != nil {
+		definition.handler = t.handle
+	}
+	return definition
 }
 
 // Tasks returns a handler for Serve or a Worker, which runs the task that each job names. It delays the
-// jobs of other tasks, which a newer worker may have. It panics if a name repeats or a function is nil.
+// jobs of other tasks, which a newer worker may have. It panics if a name repeats, a function is nil, or
+// a task's OnFailure is not among the tasks.
+//
+// The worker announces the tasks to its producers as it starts. If your code wraps the handler, it does so
+// when the first job reaches the handler, whose context must be derived from the wrapper's.
 func Tasks(tasks ...AnyTask) Handler {
-	handlers := map[string]Handler{}
+	set := &taskSet{byName: map[string]taskDefinition{}}
 	for _, task := range tasks {
-		task.addTo(handlers)
+		definition := task.definition()
+		if _, repeats := set.byName[definition.Name]; repeats {
+			panic(fmt.Sprintf("workpulling: two tasks have the name %q; rename one", definition.Name))
+		}
+		if definition.handler == nil {
+			panic(fmt.Sprintf("workpulling: task %q has no function; give it one with WithFunc", definition.Name))
+		}
+		set.byName[definition.Name] = definition
+		set.declared = append(set.declared, definition.Task)
 	}
-	return func(ctx context.Context, d Delivery) error {
-		name := cloudevents.TypeOf(d.Headers)
-		if name == "" {
-			return Reject(errors.New("the job names no task; submit it with the task's Submit, or add --type TASK to the command"))
+	for _, task := range set.declared {
+		if _, found := set.byName[task.OnFailure]; task.OnFailure != "" && !found {
+			panic(fmt.Sprintf("workpulling: task %q has the failure task %q; pass that to Tasks too", task.Name, task.OnFailure))
 		}
-		if handler := handlers[name]; handler != nil {
-			return handler(ctx, d)
+	}
+	if err := (&protocol.TaskTable{Tasks: set.declared, Others: true}).Validate(); err != nil {
+		panic("workpulling: " + err.Error())
+	}
+	return set.handle
+}
+
+// taskSet is the tasks of one call of Tasks.
+type taskSet struct {
+	byName   map[string]taskDefinition
+	declared []protocol.Task
+	// addedTo saves later jobs of the same worker the comparison with its table.
+	addedTo atomic.Pointer[taskTable]
+}
+
+func (s *taskSet) handle(ctx context.Context, d Delivery) error {
+	var view producerView
+	if call, ok := ctx.Value(handlerCallKey{}).(*handlerCall); ok {
+		view = call.view
+	}
+	hasProducer := view.tasks != nil
+	if hasProducer && s.addedTo.Load() != view.tasks {
+		if err := view.tasks.add(s.declared); err != nil {
+			return RetryAfter(5*time.Second, err)
 		}
+		s.addedTo.Store(view.tasks)
+	}
+	name := cloudevents.TypeOf(d.Headers)
+	task, found := s.byName[name]
+	switch {
+	case name == "":
+		return Reject(errors.New("the job names no task; submit it with the task's Submit, or add --type TASK to the command"))
+	case !found:
 		return awaitRollout(fmt.Sprintf("this worker has no task %.100q", name))
+	case hasProducer && task.NeedsProducer() && !view.limited:
+		return view.tasks.awaitLimits(name)
 	}
+	return task.handler(ctx, d)
 }
 
 func awaitRollout(cause string) error {
 	return RetryAfter(5*time.Second, errors.New(cause+"; the job waits for a worker that has it"))
-}
-
-func (t Task[In, Out]) addTo(handlers map[string]Handler) {
-	if handlers[t.name] != nil {
-		panic(fmt.Sprintf("workpulling: two tasks have the name %q; rename one", t.name))
-	}
-	if t.function == nil {
-		panic(fmt.Sprintf("workpulling: task %q has no function; give it one with WithFunc", t.name))
-	}
-	handlers[t.name] = t.handle
 }
 
 func (t Task[In, Out]) handle(ctx context.Context, d Delivery) error {
@@ -172,6 +237,7 @@ type taskAttemptKey struct{}
 // handlerCall is in the context of every handler.
 type handlerCall struct {
 	hasRunBefore bool
+	view         producerView
 	// startedTask shows a task's delivery to the code that wraps Tasks, whose context is the parent of the task's.
 	startedTask atomic.Pointer[Delivery]
 }
@@ -179,12 +245,12 @@ type handlerCall struct {
 type handlerCallKey struct{}
 
 // callHandler runs one attempt.
-func callHandler(ctx context.Context, handler Handler, d Delivery) error {
+func callHandler(ctx context.Context, handler Handler, d Delivery, view producerView) error {
 	if d.Headers[waits.FinalStepHeader] != "" { // no batch would end that delay in a copy of the job
 		d.Headers = maps.Clone(d.Headers)
 		delete(d.Headers, protocol.HeaderDelay)
 	}
-	call := &handlerCall{hasRunBefore: d.Attempt > 1 || d.Redelivered}
+	call := &handlerCall{hasRunBefore: d.Attempt > 1 || d.Redelivered, view: view}
 	return handler(context.WithValue(ctx, handlerCallKey{}, call), d)
 }
 

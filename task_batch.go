@@ -191,7 +191,7 @@ func (c jobClient) FanOut(ctx context.Context, name string, members []Job, then 
 	if then.Options != (JobOptions{Key: then.Options.Key, Priority: then.Options.Priority}) {
 		return Batch{}, fmt.Errorf("%w: a final step starts after its batch, so it takes only the options Key and Priority", ErrInvalid)
 	}
-	if slices.ContainsFunc(members, func(job Job) bool { return job.Options.Unique }) {
+	if slices.ContainsFunc(members, func(job Job) bool { return job.Options.isUnique() }) {
 		return Batch{}, translated(errUniqueNeedsSubmit)
 	}
 	hasStep := then.ID != "" || len(then.Payload) > 0

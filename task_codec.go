@@ -24,10 +24,7 @@ const (
 
 // losesAllFields reports whether T is a struct with data of which encoding/json would write nothing.
 func losesAllFields[T any]() bool {
-	t := reflect.TypeFor[T]()
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
+	t := withoutPointer(reflect.TypeFor[T]())
 	switch reflect.New(t).Interface().(type) {
 	case json.Marshaler, encoding.TextMarshaler:
 		return false

@@ -29,7 +29,7 @@ func (t Task[In, Out]) Submit(ctx context.Context, to Submitter, in In, options 
 		job.ID = t.id // an outbox makes its own default
 	}
 	receipt, err := to.Submit(ctx, job)
-	merged := job.Options.Unique && receipt.ID != ""
+	merged := job.Options.isUnique() && receipt.ID != ""
 	if merged || outboxJobID.MatchString(receipt.ID) {
 		job.ID = receipt.ID
 	}

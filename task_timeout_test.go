@@ -101,7 +101,7 @@ func TestAHandlerIsUninterruptedUnlessItCanHaveSeenItsContextEnd(t *testing.T) {
 			}, TaskOptions{Timeout: timeout})
 			job, err := task.Job(0)
 			wantError(t, err, nil)
-			if got := runHandler(ctx, Tasks(task), Delivery{Job: job}).Uninterrupted; got != c.want {
+			if got := runHandler(ctx, Tasks(task), Delivery{Job: job}, producerView{}).Uninterrupted; got != c.want {
 				t.Errorf("a task that %s, with the timeout %v, is uninterrupted: %v", name, timeout, got)
 			}
 			end()

@@ -1,8 +1,13 @@
 package workpulling
 
 import (
+	"context"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 func TestUniqueTask(t *testing.T) {
@@ -44,4 +49,31 @@ func TestUniqueTask(t *testing.T) {
 		stored[job.ID] = true
 	}
 	equal(t, stored, ids)
+}
+
+// oldProducer has the capabilities of 0.7, and no other method.
+type oldProducer struct{ uniqueClient }
+
+func (oldProducer) GetCapabilities(context.Context, *pb.GetCapabilitiesRequest, ...grpc.CallOption) (*pb.GetCapabilitiesResponse, error) {
+	return &pb.GetCapabilitiesResponse{Capabilities: []string{"unique"}}, nil
+}
+
+func TestUniqueNameIsRefused(t *testing.T) {
+	p := newTestProducer(t)
+	index, named := NewTask[int, struct{}]("index", nil), JobOptions{UniqueName: "article-7"}
+	job, err := index.Job(7, named)
+	wantError(t, err, nil)
+	for name, call := range map[string]func() error{
+		"with an ID":       func() error { _, err := index.WithID("a").Submit(t.Context(), p, 7, named); return err },
+		"unprintable":      func() error { _, err := index.Submit(t.Context(), p, 7, JobOptions{UniqueName: "a\n"}); return err },
+		"in SubmitAsync":   func() error { _, err := p.SubmitAsync(t.Context(), job); return err },
+		"in SubmitBatch":   func() error { return p.SubmitBatch(t.Context(), job)[0].Err },
+		"in Replace":       func() error { _, err := p.Replace(t.Context(), job); return err },
+		"in a fan-out":     func() error { _, err := p.FanOut(t.Context(), "b", []Job{job}, Job{}); return err },
+		"in a transaction": func() error { _, err := newOutboxRow("shop", job, time.Now()); return translated(err) },
+	} {
+		t.Run(name, func(t *testing.T) { wantError(t, call(), ErrInvalid) })
+	}
+	_, err = (&submitter{unique: oldProducer{}}).submitUnique(t.Context(), job)
+	wantError(t, err, ErrUnsupported)
 }

@@ -84,6 +84,7 @@ type Attempt struct {
 type Worker struct {
 	options     WorkerOptions
 	handler     Handler
+	tasks       *taskTable
 	endpoint    *endpoint.Worker
 	life        *lifecycle
 	drain       *drainnotice.Tracker
@@ -112,7 +113,7 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 	if err := options.complete(runtimeconfig.Place{}); err != nil {
 		return nil, err
 	}
-	w := &Worker{options: options, handler: handler, life: &lifecycle{}, bootNonce: endpoint.CryptoRandom{}.ID()}
+	w := &Worker{options: options, handler: handler, tasks: newTaskTable(handler), life: &lifecycle{}, bootNonce: endpoint.CryptoRandom{}.ID()}
 	sources, err := w.sources()
 	if err != nil {
 		return nil, err
@@ -135,6 +136,7 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 
 		TracerProvider: options.TracerProvider,
 	})
+	w.tasks.announceTo(w.endpoint.AnnounceTasks)
 	w.endpoint.SetAppReady(true)
 	return w, nil
 }
@@ -352,5 +354,5 @@ func (w *Worker) handle(ctx context.Context, flow string, d protocol.Delivery) (
 			result = resultOf(err)
 		}
 	}()
-	return runHandler(ctx, w.handler, deliveryOf(flow, d))
+	return runHandler(ctx, w.handler, deliveryOf(flow, d), producerView{tasks: w.tasks, limited: d.Limited})
 }
