@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -55,7 +56,11 @@ type JobFailure struct {
 	ID, Reason string
 }
 
-func failureOf(headers map[string]string) JobFailure {
+// failureOf goes by the ID, because a failure task may pass its headers on to another job.
+func failureOf(id string, headers map[string]string) JobFailure {
+	if !strings.HasPrefix(id, protocol.FailureJobPrefix) {
+		return JobFailure{}
+	}
 	return JobFailure{ID: headers[protocol.HeaderFailed], Reason: headers[protocol.HeaderFailureReason]}
 }
 
@@ -64,7 +69,7 @@ func deliveryOf(flow string, d protocol.Delivery) Delivery {
 	return Delivery{
 		ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: d.Job.Data(),
 		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: bytes.Clone(d.Job.Checkpoint),
-		Expires: d.Expires, LastAttempt: d.LastAttempt, Failure: failureOf(d.Job.Headers),
+		Expires: d.Expires, LastAttempt: d.LastAttempt, Failure: failureOf(d.Job.MessageID, d.Job.Headers),
 	}
 }
 

@@ -49,7 +49,7 @@ var (
 // parseRate returns the starts a second of a text such as "100/m".
 func parseRate(text string) (rate float64, ok bool) {
 	parts := ratePattern.FindStringSubmatch(text)
-	if parts == nil || unitSeconds[parts[2]] == 0 {
+	if len(parts) == 0 || unitSeconds[parts[2]] == 0 {
 		return 0, false
 	}
 	count, err := strconv.ParseFloat(parts[1], 64)
@@ -60,7 +60,7 @@ func parseRate(text string) (rate float64, ok bool) {
 // hasMember reports whether T's JSON can be an object with exactly this member. It asks the decoder,
 // which knows the rules of tags and embedded fields.
 func hasMember[T any](name string) bool {
-	if _, custom := reflect.New(withoutPointer(reflect.TypeFor[T]())).Interface().(json.Unmarshaler); custom {
+	if reflect.PointerTo(withoutPointer(reflect.TypeFor[T]())).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return true
 	}
 	object, _ := json.Marshal(map[string]any{name: nil}) // it cannot fail

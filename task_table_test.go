@@ -84,11 +84,14 @@ func TestFailureTaskInServeAndInAWorker(t *testing.T) {
 				}, TaskOptions{OnFailure: failed})
 				p := newTestProducer(t)
 				work(t, p, adapt(Tasks(book, failed)), time.Minute)
-				handle, err := book.Submit(t.Context(), p, 1)
+				job, err := book.Job(1)
+				wantError(t, err, nil)
+				job.Headers[protocol.HeaderFailed] = "passed on"
+				_, err = p.Submit(t.Context(), job)
 				wantError(t, err, nil)
 				select {
 				case failure := <-failures:
-					equal(t, failure.ID, handle.ID)
+					equal(t, failure.ID, job.ID)
 					contains(t, failure.Reason, "no such account: ä")
 				case <-time.After(testkit.Timeout):
 					t.Fatal("the failure task has not run")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/tracing"
@@ -29,7 +30,7 @@ func (s *submitter) checkUniqueName(ctx context.Context, name string) error {
 	if err != nil {
 		return callError(ctx, err)
 	}
-	if !slices.Contains(response.GetCapabilities(), "unique-names") {
+	if !slices.Contains(response.GetCapabilities(), jobs.CanNameUnique) {
 		return fmt.Errorf("%w: UniqueName needs a producer of 0.8 or later, whose queue is no plain WorkQueue", ErrUnsupported)
 	}
 	s.takesNames.Store(true)

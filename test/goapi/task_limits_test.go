@@ -42,7 +42,7 @@ func (b *bookings) book(_ context.Context, in booking) (struct{}, error) {
 		b.peak[name] = max(b.peak[name], b.running[name])
 	}
 	b.mu.Unlock()
-	time.Sleep(time.Second)
+	<-time.After(time.Second) // in virtual time
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.running[""]--
