@@ -19,6 +19,7 @@ from workpulling import (
     Delay,
     Failure,
     JobCancelled,
+    JobFailed,
     NotFinished,
     Reject,
     current_job,
@@ -215,11 +216,13 @@ def test_a_retry_withdraws_the_captured_failure_job():
         assert (jobs.run(), marked) == ([], [])
 
 
-@pytest.mark.parametrize("error", [ValueError(), Delay()])
-def test_a_captured_unique_job_that_fails_yields_to_a_newer_one(error):
+@pytest.mark.parametrize(
+    ("error", "attempts", "is_final"), [(ValueError(), 2, False), (Delay(), 1, False), (ValueError(), 1, True)]
+)
+def test_a_captured_unique_job_yields_to_a_newer_one_instead_of_running_again(error, attempts, is_final):
     app, seen = App("f"), []
 
-    @app.task(on_failure=app.task(lambda body: seen.append("failure"), name="mark"))
+    @app.task(attempts=attempts, on_failure=app.task(lambda body: seen.append("failure"), name="mark"))
     def index(body: str) -> None:
         seen.append(body)
         if body == "draft":
@@ -229,9 +232,9 @@ def test_a_captured_unique_job_that_fails_yields_to_a_newer_one(error):
     with capture(app, raise_errors=False) as jobs:
         older = index.options(unique="7").submit("draft")
         jobs.run()
-        with pytest.raises(JobCancelled):
+        with pytest.raises(JobFailed if is_final else JobCancelled):
             older.result()
-    assert seen == ["draft", "final"]
+    assert seen == ["draft", *["failure"] * is_final, "final"]
 
 
 @pytest.mark.parametrize(

@@ -281,7 +281,8 @@ class RecordedJob implements CapturedJob {
 
     const [outcome, answer] = await attempt.run(worker, turn);
     const intake = this.#recorder.intakeOf(this.flow);
-    const isSuperseded = ["failed", "delayed"].includes(outcome.state) && intake.isSuperseded(stored);
+    const isRetried = outcome.state === "failed" && !attempt.lastAttempt;
+    const isSuperseded = (isRetried || outcome.state === "delayed") && intake.isSuperseded(stored);
     const state = isSuperseded ? "cancelled" : STATES[outcome.state];
     const failure = state === "dead-lettered" ? outcome.error : undefined;
     if (state !== "stored") this.#nextAttempt++;

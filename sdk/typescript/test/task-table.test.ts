@@ -205,8 +205,12 @@ test("a retry withdraws the captured failure job", async (t) => {
   assert.deepEqual([await jobs.run(), marked], [[], []]);
 });
 
-for (const error of [new Error(), new Delay()]) {
-  test(`a captured unique job yields to a newer one after its ${error.name}`, async (t) => {
+for (const [error, attempts, isFinal] of [
+  [new Error(), 2, false],
+  [new Delay(), 1, false],
+  [new Error(), 1, true],
+] as const) {
+  test(`a captured unique job yields to a newer one instead of running again: ${error.name} with ${attempts} attempts`, async (t) => {
     t.mock.method(console, "error", () => undefined);
     const app = new App("f");
     const seen: string[] = [];
@@ -216,12 +220,15 @@ for (const error of [new Error(), new Delay()]) {
       await index.submit("final", { unique: "7" });
       throw error;
     };
-    const index: Task<string> = app.task("index", write, { onFailure: app.task("mark", () => seen.push("failure")) });
+    const index: Task<string> = app.task("index", write, {
+      attempts,
+      onFailure: app.task("mark", () => seen.push("failure")),
+    });
     using jobs = capture(app, { throwErrors: false });
     const older = await index.submit("draft", { unique: "7" });
     await jobs.run();
-    await assert.rejects(older.result(), { name: "JobCancelled" });
-    assert.deepEqual(seen, ["draft", "final"]);
+    await assert.rejects(older.result(), { name: isFinal ? "JobFailed" : "JobCancelled" });
+    assert.deepEqual(seen, isFinal ? ["draft", "failure", "final"] : ["draft", "final"]);
   });
 }
 

@@ -181,7 +181,7 @@ class CapturedJob:
         if state != "confirmed" and job.cancelled:
             state = "cancelled"
         self._record(state, answer)
-        self._session.follow_up(self, state)
+        self._session.follow_up(self, state, job.last_attempt)
         result = self._result(answer) if state == "confirmed" else None
         self.outcome = Outcome(
             state, result, answer.error, job.checkpoint, job.reports, job._replaces_worker, self._submitted
@@ -263,12 +263,13 @@ class _Session:
         await self.run_if_eager(runner)
         return response
 
-    def follow_up(self, job: CapturedJob, state: _State) -> None:
+    def follow_up(self, job: CapturedJob, state: _State, is_last_attempt: bool) -> None:
         """Does what a producer does after an attempt that has not succeeded."""
         if job._stored not in self._jobs:  # as in run_job
             return
         intake, task = self._intakes[job.flow], job._declaration.on_failure
-        if state in ("failed", "delayed") and intake.is_superseded(job._stored):
+        would_run_again = state == "delayed" or (state == "failed" and not is_last_attempt)
+        if would_run_again and intake.is_superseded(job._stored):
             job._stored.state = "cancelled"
         elif state in ("failed", "rejected") and task and (stored := intake.store_failure_job(job._stored, task)):
             job._failure_job = self._jobs[stored]
