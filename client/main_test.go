@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -30,9 +31,27 @@ func TestMain(m *testing.M) {
 		}
 		return
 	case "app":
+		announceTasks()
 		panic(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(handle)))
 	}
 	m.Run()
+}
+
+// announceTasks sends the file "tasks.json" to the sidecar, if it exists.
+func announceTasks() {
+	table, err := os.Open("tasks.json")
+	if err != nil {
+		return
+	}
+	sidecar := http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("unix", os.Getenv("WORKPULLING_WORKER_SOCKET"))
+	}}}
+	request, _ := http.NewRequest(http.MethodPut, "http://localhost/tasks", table)
+	answer, err := sidecar.Do(request)
+	if err != nil {
+		panic(err)
+	}
+	answer.Body.Close()
 }
 
 // handle returns the payload in capitals, unless its first word is hold, reject or fail. The last two

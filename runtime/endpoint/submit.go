@@ -108,7 +108,11 @@ func (p *Producer) check(s *submission) (err error) {
 	if err := s.entry.Job.Validate(0); err != nil {
 		return err
 	}
-	if s.schedule, err = p.scheduleOf(s.entry.Job, s.entry.Submitter); err != nil || s.entry.Replaces == nil {
+	scheduleOf := p.scheduleOf
+	if s.entry.Replaces != nil && protocol.IsFailureJob(s.entry.Job.MessageID) { // the id exists, and the submitter may replace its job
+		scheduleOf = p.parseOptions
+	}
+	if s.schedule, err = scheduleOf(s.entry.Job, s.entry.Submitter); err != nil || s.entry.Replaces == nil {
 		return err
 	}
 	_, err = protocol.ParseSchedule(s.entry.Job.Headers, p.options.Clock.Now()) // not a repeat, so its options must be valid
@@ -119,13 +123,16 @@ var errReservedID = fmt.Errorf("%w: ids that start with %s or %s belong to the f
 	protocol.ErrInvalid, occurrences.Prefix, protocol.FailureJobPrefix)
 
 // scheduleOf checks a job's id, and parses its options. It must not run on the loop, because it may ask the queue.
-//
-// The repeat of a stored job is never refused for its options, because a delay that ended before
-// the job's expiry at first may end after it now.
 func (p *Producer) scheduleOf(job protocol.Job, owner string) (*protocol.Schedule, error) {
 	if occurrences.Reserved(job.MessageID) || protocol.IsFailureJob(job.MessageID) {
 		return nil, errReservedID
 	}
+	return p.parseOptions(job, owner)
+}
+
+// parseOptions never refuses the repeat of a stored job, because a delay that ended before the job's
+// expiry at first may end after it now.
+func (p *Producer) parseOptions(job protocol.Job, owner string) (*protocol.Schedule, error) {
 	if !protocol.HasOptions(job.Headers) {
 		return nil, nil
 	}
