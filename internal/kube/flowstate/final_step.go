@@ -38,6 +38,7 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	if others := s.GetHeldSteps() - 1; others > 0 {
 		cause += ", and " + Count(others, "other final step is", "other final steps are") + " held"
 		remedy += "; list them all with " + f.Command("workpulling jobs list "+f.Name+" --state held")
+		state = "held"
 	}
 	return Warning(v1alpha1.ReasonJobHeldBack, fmt.Sprintf("the final step %q %s", step, cause), remedy).about(Subject{Job: step}).listing(state)
 }
@@ -55,6 +56,7 @@ func (f Flow) incompleteBatch(s *protocolv1.FlowStats) Problem {
 	if others := s.GetIncompleteBatches() - 1; others > 0 {
 		cause += ", and " + Count(others, "other batch is", "other batches are") + " incomplete too"
 		remedy += "; list them all with " + f.Command("workpulling batches list "+f.Name)
+		state = "held"
 	}
 	return Warning(v1alpha1.ReasonJobHeldBack, cause, remedy)
 }
