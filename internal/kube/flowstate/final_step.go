@@ -56,7 +56,6 @@ func (f Flow) incompleteBatch(s *protocolv1.FlowStats) Problem {
 	if others := s.GetIncompleteBatches() - 1; others > 0 {
 		cause += ", and " + Count(others, "other batch is", "other batches are") + " incomplete too"
 		remedy += "; list them all with " + f.Command("workpulling batches list "+f.Name)
-		state = "held"
 	}
 	return Warning(v1alpha1.ReasonJobHeldBack, cause, remedy)
 }
