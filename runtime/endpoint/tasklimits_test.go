@@ -183,6 +183,20 @@ func TestALimitAppliesToTheBacklogAndOutlastsARestart(t *testing.T) {
 	})
 }
 
+func TestALimitedTaskWaitsForTheWorkersOfAnEarlierProducer(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := newLimitedFlow(t, func(*delivery.ControllerConfig) {})
+		alone := protocol.Task{Name: "alone", Concurrency: 1}
+		f.work("cut off", alone)
+		f.store(taskJob("running", "alone", "{}", "takes", "1h"))
+		f.restart()
+		f.work("new", alone)
+		f.store(taskJob("next", "alone", "{}"), taskJob("other", "mail", "{}"))
+		<-time.After(5 * time.Second)
+		f.want("runs of the limited task and of the other", []int{len(f.ran("alone")), len(f.ran("mail"))}, []int{1, 1})
+	})
+}
+
 func TestARateSpacesStartsAndBoundsTheWantedSlots(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		f := newLimitedFlow(t, func(*delivery.ControllerConfig) {})
