@@ -10,7 +10,7 @@ import tempfile
 import threading
 
 import pytest
-from test_client import Intake
+from test_client import Intake, intake
 from test_worker import JOB, post
 
 from workpulling import (
@@ -149,6 +149,20 @@ def test_all_tasks_are_announced_after_startup_and_after_a_change(sidecar):
     ]
 
 
+def test_an_app_without_a_socket_announces_at_its_first_job(monkeypatch, tmp_path):
+    monkeypatch.delenv("WORKPULLING_WORKER_SOCKET")
+    monkeypatch.setattr("workpulling._task_table._POD_SOCKET", str(tmp_path / "missing"))
+    app = App("f")
+    app.task(lambda: 1, name="plain")
+    app.task(book, concurrency=1)
+    start(app)
+    with intake(TAKEN) as attempt:
+        headers = JOB | {"ce-type": "plain", "workpulling-job-url": f"{attempt.url}/job"}
+        assert [post(app, headers=headers).status_code for _ in range(2)] == [200, 200]
+    assert attempt.paths == ["/job/tasks"]
+    assert json.loads(attempt.bodies[0])["tasks"] == [{"name": "plain"}, {"name": "book", "concurrency": 1}]
+
+
 def test_only_a_refusal_stops_the_start(sidecar, caplog):
     sidecar.answers += [(404, {}, ""), None, (400, {}, "too many")]
     start(App("f"))
@@ -164,12 +178,14 @@ def test_a_job_that_the_producer_does_not_limit_is_delayed(sidecar, caplog, opti
     app, ran = App("f"), []
     values = {"concurrency": 1, "rate": "1/s", "on_failure": app.task(lambda: None, name="b")}
     app.task(lambda: ran.append(1), name="a", **{option: values[option]})
-    sidecar.answers += [TAKEN, answer, answer]
-    for _ in range(2):
-        response = post(app, headers=JOB | {"ce-type": "a"})
-        assert (response.status_code, response.headers["retry-after"]) == (503, str(seconds))
-        assert "older than 0.8" in response.headers["workpulling-reason"]
-    assert (ran, len(sidecar.bodies), len(caplog.messages)) == ([], 3, seconds // 5)
+    sidecar.answers.append(TAKEN)
+    with intake(answer, answer) as attempt:
+        for _ in range(2):
+            response = post(app, headers=JOB | {"ce-type": "a", "workpulling-job-url": f"{attempt.url}/job"})
+            assert (response.status_code, response.headers["retry-after"]) == (503, str(seconds))
+            assert "older than 0.8" in response.headers["workpulling-reason"]
+    assert (attempt.paths, attempt.bodies) == (["/job/tasks"] * 2, sidecar.bodies * 2)
+    assert (ran, len(caplog.messages)) == ([], seconds // 5)
     assert post(app, headers=JOB | {"ce-type": "a", "workpulling-limited": "true"}).status_code == 204
     assert ran == [1]
 

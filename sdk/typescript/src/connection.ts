@@ -80,7 +80,7 @@ const ANSWER_SECONDS = 45; // the intake answers 503 after 30 s without its queu
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const CONNECT_ADVICE = "`workpulling connect` gives a pod its token and CA";
 
-const ifExists = (path: string): string | undefined => (existsSync(path) ? path : undefined);
+export const ifExists = (path: string): string | undefined => (existsSync(path) ? path : undefined);
 
 /** Applies the rules of "Addresses" in docs/reference/sdk.md. */
 export function locate(flow: string, given: Location): Address {
@@ -242,10 +242,21 @@ export function askSidecar(
   return exchange(request, body, signal);
 }
 
-/** Sends JSON to a Unix socket of the sidecar, on a connection of its own. */
-export function putToSocket(socketPath: string, path: string, json: string, seconds: number): Promise<Response> {
+/** Sends JSON on a connection of its own, over the Unix socket if one is given. */
+export async function putToSidecar(
+  url: string,
+  socketPath: string | undefined,
+  json: string,
+  seconds: number,
+): Promise<Response> {
   const headers = { "content-type": JSON_TYPE };
-  const request = new http.ClientRequest({ socketPath, path, method: "PUT", headers, agent: agents.fresh.http });
+  const request = new http.ClientRequest({
+    ...urlToHttpOptions(new URL(url)),
+    socketPath,
+    method: "PUT",
+    headers,
+    agent: agents.fresh.http,
+  });
   return exchange(request, json, AbortSignal.timeout(1000 * seconds));
 }
 

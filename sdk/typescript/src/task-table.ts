@@ -1,8 +1,7 @@
 // What a task declares to its flow's producer, and the table in which a worker announces all its tasks.
 
-import { existsSync } from "node:fs";
 import type { StandardSchema } from "./codec.js";
-import { podFiles, putToSocket } from "./connection.js";
+import { ifExists, podFiles, putToSidecar } from "./connection.js";
 import { asError, ConfigurationError, PublicDelay } from "./errors.js";
 
 /** Is "true" in a job's headers if the producer applies its task's declaration. */
@@ -95,31 +94,40 @@ function lacksMember({ type, properties, additionalProperties }: Shape, name: st
 
 /** Tells the sidecar a worker's tasks. */
 export class Announcer {
-  /** The table has changed since the last try, or was refused. */
+  /** The table has changed since the last try, was refused, or had no way to the sidecar. */
   isDue = true;
   #lastFailure = "";
 
   constructor(readonly table: () => TaskTable) {}
 
-  /** Returns whether the sidecar has the table, and throws ConfigurationError if it has refused it. */
-  async announce(): Promise<boolean> {
+  /**
+   * Throws ConfigurationError if the sidecar refuses the table.
+   * An app that the user has started by hand has no socket, so its table stays due until a job brings its URL.
+   */
+  async announce(jobUrl?: string): Promise<void> {
+    const socket = [process.env.WORKPULLING_WORKER_SOCKET].find(Boolean) ?? ifExists(podFiles.workerSocket);
+    if (socket) await this.#send("http://localhost", socket);
+    else if (jobUrl) await this.#send(jobUrl);
+  }
+
+  /** Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again. */
+  async delay(jobUrl = ""): Promise<PublicDelay> {
+    const isAnnounced = await this.#send(jobUrl).catch((error: unknown) => this.#failed(asError(error).message));
+    this.isDue = false; // the other tasks go on
+    return new PublicDelay(isAnnounced ? 1 : 5, NOT_APPLIED);
+  }
+
+  /** Returns whether the sidecar has the table. */
+  async #send(url: string, socket?: string): Promise<boolean> {
     this.isDue = false;
-    const socket = [process.env.WORKPULLING_WORKER_SOCKET].find(Boolean) ?? podFiles.workerSocket;
-    if (!existsSync(socket)) return false;
-    const answer = await putToSocket(socket, "/tasks", JSON.stringify(this.table()), ANSWER_SECONDS).catch(asError);
+    const table = JSON.stringify(this.table());
+    const answer = await putToSidecar(`${url}/tasks`, socket, table, ANSWER_SECONDS).catch(asError);
     if (!("status" in answer)) return this.#failed(answer.message);
     if (answer.status === 400) {
       this.isDue = true;
       throw new ConfigurationError(`the sidecar refuses the tasks: ${answer.body.toString().trim()}`);
     }
     return answer.status === 204 || this.#failed(`it answered ${answer.status}, and may be older than 0.8`);
-  }
-
-  /** Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again. */
-  async delay(): Promise<PublicDelay> {
-    const isAnnounced = await this.announce().catch((error: unknown) => this.#failed(asError(error).message));
-    this.isDue = false; // the other tasks go on
-    return new PublicDelay(isAnnounced ? 1 : 5, NOT_APPLIED);
   }
 
   #failed(failure: string): false {

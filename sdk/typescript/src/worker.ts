@@ -116,9 +116,13 @@ export class HttpWorker implements Worker {
     setTimeout(() => process.exit(), CLEANUP_MS).unref();
   }
 
-  async start(): Promise<void> {
+  start(): Promise<void> {
+    return this.#startServing();
+  }
+
+  async #startServing(jobUrl?: string): Promise<void> {
     await this.prepare(); // startup may add tasks
-    if (this.announcer.isDue) await this.announcer.announce();
+    if (this.announcer.isDue) await this.announcer.announce(jobUrl);
   }
 
   /** Is start for the test helpers, whose tasks must not replace those of a worker in the same pod. */
@@ -165,11 +169,12 @@ export class HttpWorker implements Worker {
     const scope = { job };
     return withScope(scope, () => {
       const loading = job.begin();
-      const mustAnnounce = this.announcer.isDue && "workpulling-job-url" in job.headers; // a test's job has no URL
+      const url = job.headers["workpulling-job-url"]; // a test's job has none
+      const mustAnnounce = this.announcer.isDue && url !== undefined;
       const isReady = this.#started && !mustAnnounce;
       const preparing = isReady
         ? loading
-        : Promise.resolve(loading).then(() => (mustAnnounce ? this.start() : this.prepare()));
+        : Promise.resolve(loading).then(() => (mustAnnounce ? this.#startServing(url) : this.prepare()));
       // The libraries' scopes begin after startup, so that what it sets in them also reaches later jobs.
       const run = (): Promise<Answer> => withLibraryScopes(job, () => this.#answer(content, job, scope, preparing));
       return preparing ? preparing.then(run, run) : run();
@@ -183,7 +188,8 @@ export class HttpWorker implements Worker {
     try {
       if (prepared) await prepared; // its failure is the job's
       const { process, limits, declaration } = (route = this.#routeOf(job)); // after startup, which may add tasks
-      if (needsProducer(declaration) && job.headers[LIMITED] !== "true") throw await this.announcer.delay();
+      if (needsProducer(declaration) && job.headers[LIMITED] !== "true")
+        throw await this.announcer.delay(job.headers["workpulling-job-url"]);
       if (limits) await this.#limitSender.declare(limits, job);
       const { around } = this.#options;
       outcome = await (around ? runInside(around, job, () => process(content, job)) : process(content, job));

@@ -2,8 +2,12 @@ import { once } from "node:events";
 import http from "node:http";
 import https from "node:https";
 import type { AddressInfo } from "node:net";
+import { devNull } from "node:os";
 import type { TestContext } from "node:test";
 import { format } from "node:util";
+
+// Without a socket, a worker would announce its tasks at the URL of its first job.
+process.env.WORKPULLING_WORKER_SOCKET = devNull;
 
 /** Serves until the test ends, and returns the host and the port. */
 export async function listen(t: TestContext, server: http.Server) {

@@ -4,16 +4,17 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempDisposableSync } from "node:fs";
 import http from "node:http";
-import { tmpdir } from "node:os";
+import { devNull, tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { z } from "zod";
+import { podFiles } from "../src/connection.js";
 import { App, currentJob, Delay, Reject, type Task, worker } from "../src/index.js";
 import { startsPerSecond } from "../src/task-table.js";
 import { capture, runJob } from "../src/testing.js";
-import { picker, recordWarnings, serve } from "./support.js";
+import { type Answer, intake, picker, recordWarnings, serve } from "./support.js";
 
 /** Answers with the statuses in turn, and then with 204. Status 0 closes the connection. */
 async function sidecar(t: TestContext, statuses: number[] = []) {
@@ -31,7 +32,7 @@ async function sidecar(t: TestContext, statuses: number[] = []) {
   process.env.WORKPULLING_WORKER_SOCKET = join(directory.path, "s");
   await once(server.listen(process.env.WORKPULLING_WORKER_SOCKET), "listening");
   t.after(() => {
-    delete process.env.WORKPULLING_WORKER_SOCKET;
+    process.env.WORKPULLING_WORKER_SOCKET = devNull;
     server.close();
     directory.remove();
   });
@@ -134,6 +135,25 @@ test("all tasks are announced after startup, and after a change", async (t) => {
   ]);
 });
 
+test("an app without a socket announces at its first job", async (t) => {
+  delete process.env.WORKPULLING_WORKER_SOCKET;
+  t.after(() => (process.env.WORKPULLING_WORKER_SOCKET = devNull));
+  t.mock.property(podFiles, "workerSocket", `${import.meta.dirname}/missing.sock`);
+  const app = new App("f");
+  app.task("plain", () => 1);
+  app.task("book", book, { concurrency: 1 });
+  await app.start();
+  const { url, requests } = await intake(t, [[204]]);
+  const post = await serve(t, app);
+  const headers = { "ce-type": "plain", "workpulling-job-url": `${url}/job` };
+  for (let i = 0; i < 2; i++) assert.equal((await post(headers, "{}")).status, 200);
+  const table = { tasks: [{ name: "plain" }, { name: "book", concurrency: 1 }], others: false };
+  assert.deepEqual(
+    requests.map(({ path, body }) => [path, body]),
+    [["/job/tasks", JSON.stringify(table)]],
+  );
+});
+
 test("only a refusal stops the start", async (t) => {
   const logged = recordWarnings(t);
   await sidecar(t, [404, 0, 400]);
@@ -147,18 +167,24 @@ for (const status of [204, 405, 400, 0]) {
   for (const option of ["concurrency", "rate", "onFailure"] as const) {
     test(`a job without its ${option} is delayed, and the sidecar answers ${status}`, async (t) => {
       const logged = recordWarnings(t);
-      const tables = await sidecar(t, [204, status, status]);
+      const tables = await sidecar(t);
+      const answer: Answer = status ? [status] : "close";
+      const { url, requests } = await intake(t, [answer, answer]);
       const app = new App("f");
       const values = { concurrency: 1, rate: "1/s", onFailure: app.task("b", () => 1) };
       let ran = 0;
       app.task("a", () => ++ran, { [option]: values[option] });
       const post = await serve(t, app);
       for (let i = 0; i < 2; i++) {
-        const { status: answered, headers } = await post({ "ce-type": "a" }, "{}");
+        const { status: answered, headers } = await post({ "ce-type": "a", "workpulling-job-url": `${url}/job` }, "{}");
         assert.deepEqual([answered, headers.get("retry-after")], [503, status === 204 ? "1" : "5"]);
         assert.match(headers.get("workpulling-reason") ?? "", /older than 0.8/);
       }
-      assert.deepEqual([ran, tables.length, logged().length], [0, 3, status === 204 ? 0 : 1]);
+      assert.deepEqual(
+        requests.map(({ path }) => path),
+        ["/job/tasks", "/job/tasks"],
+      );
+      assert.deepEqual([ran, tables.length, logged().length], [0, 1, status === 204 ? 0 : 1]);
       assert.equal(await (await post({ "ce-type": "a", "workpulling-limited": "true" }, "{}")).json(), 1);
     });
   }

@@ -67,21 +67,38 @@ class Announcer:
 
     def __init__(self, tasks: Callable[[], dict[str, Declaration] | None]) -> None:
         self.is_due = True
-        """The table has changed since the last try, or was refused."""
+        """The table has changed since the last try, was refused, or had no way to the sidecar."""
         self._tasks = tasks
         self._last_failure = ""
 
-    def announce(self) -> bool:
-        """Returns whether the sidecar has the table, and raises ConfigurationError if it has refused it."""
+    def announce(self, job_url: str = "") -> None:
+        """Raises ConfigurationError if the sidecar refuses the table.
+
+        An app that the user has started by hand has no socket, so its table stays due until a job brings its URL.
+        """
+        socket = os.environ.get("WORKPULLING_WORKER_SOCKET")
+        if socket or os.path.exists(_POD_SOCKET):
+            self._send("http://localhost", socket or _POD_SOCKET)
+        elif job_url:
+            self._send(job_url)
+
+    async def delay(self, job_url: str) -> PublicDelay:
+        """Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again."""
+        try:
+            is_announced = await asyncio.to_thread(self._send, job_url)
+        except ConfigurationError as error:
+            self.is_due = False  # the other tasks go on
+            is_announced = self._failed(str(error))
+        return PublicDelay(1 if is_announced else 5, _NOT_APPLIED)
+
+    def _send(self, url: str, socket: str | None = None) -> bool:
+        """Returns whether the sidecar has the table."""
         self.is_due = False
         tasks = self._tasks()
         entries = [declaration.entry(name) for name, declaration in (tasks or {}).items()]
         table = to_json({"tasks": entries, "others": tasks is None})
-        socket = os.environ.get("WORKPULLING_WORKER_SOCKET") or _POD_SOCKET
-        if not os.path.exists(socket):
-            return False
         try:
-            with contextlib.closing(ConnectionPool("http://localhost", socket)) as pool:
+            with contextlib.closing(ConnectionPool(url, socket)) as pool:
                 status, body, _ = pool.send(Request("PUT", "tasks", {"Content-Type": JSON}, table, _ANSWER_SECONDS))
         except ConnectionError as error:
             return self._failed(str(error))
@@ -89,15 +106,6 @@ class Announcer:
             self.is_due = True
             raise ConfigurationError(f"the sidecar refuses the tasks: {body.decode(errors='replace').strip()}")
         return status == http.HTTPStatus.NO_CONTENT or self._failed(f"it answered {status}, and may be older than 0.8")
-
-    async def delay(self) -> PublicDelay:
-        """Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again."""
-        try:
-            is_announced = await asyncio.to_thread(self.announce)
-        except ConfigurationError as error:
-            self.is_due = False  # the other tasks go on
-            is_announced = self._failed(str(error))
-        return PublicDelay(1 if is_announced else 5, _NOT_APPLIED)
 
     def _failed(self, failure: str) -> bool:
         holds_jobs = any(declaration.needs_producer for declaration in (self._tasks() or {}).values())

@@ -123,11 +123,11 @@ class _Service(abc.ABC):
             if watch is not None:
                 watch.cancel()
 
-    async def _start_serving(self) -> None:
+    async def _start_serving(self, job_url: str = "") -> None:
         """Is not for the test helpers, whose tasks must not replace those of a worker in the same pod."""
         await self._start()  # startup may add tasks
         if self._announcer.is_due:
-            self._announcer.announce()
+            self._announcer.announce(job_url)
 
     async def _start(self) -> None:
         finish_imports()
@@ -171,10 +171,10 @@ class _Service(abc.ABC):
         await send({"type": "lifespan.shutdown.complete"})
 
     async def _serve_job(self, body: bytes, job: Job) -> Answer:
-        # The app that mounts the worker has not used its lifespan, or has imported a task since.
+        # The app that mounts the worker has not used its lifespan, has imported a task since, or has no socket.
         if not self._started or self._announcer.is_due:
             try:
-                await self._start_serving()
+                await self._start_serving(job.headers["workpulling-job-url"])
             except Exception as error:
                 return answer_of(job, error, None)
         prepare_output()
@@ -204,7 +204,7 @@ class _Service(abc.ABC):
         try:
             decode, process, dump, limits, declaration = self._route(job)
             if declaration.needs_producer and job.headers.get(LIMITED) != "true":
-                raise await self._announcer.delay()
+                raise await self._announcer.delay(job.headers["workpulling-job-url"])
             if limits is not None:  # before decode, which runs the app's validators
                 await self._limit_sender.declare(limits, job)
             payload = decode(body, job.headers.get("content-type", ""))
