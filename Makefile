@@ -354,6 +354,16 @@ bench-sdk: workpulling build-sdk ## Compare the SDKs with Celery and BullMQ (ARG
 	@hack/setup.sh bench
 	@$(SDK_PATH) python3 sdk/bench/bench.py $(ARGS)
 
+.PHONY: bench-limits
+bench-limits: workpulling build-sdk ## Compare unique jobs and a task's rate with BullMQ's deduplication and limiter (ARGS=-h)
+	@hack/setup.sh bench
+	@$(SDK_PATH) python3 sdk/bench/limits.py $(ARGS)
+
+.PHONY: bench-unique
+bench-unique: ## Compare unique submissions on PostgreSQL with River's (ARGS='-callers n -calls n -rounds n')
+	@hack/setup.sh postgres
+	@go test -C test/bench -run '^$$' -bench . -benchtime 1x ./unique $(ARGS)
+
 .PHONY: bench-transactions
 bench-transactions: workpulling ## Compare the time from a commit to its job's start with River's
 	@hack/setup.sh postgres

@@ -87,12 +87,15 @@ class System:
 
     def run(self, jobs: int, calls: int) -> float:
         """Returns the median of the seconds that the client has measured for each batch."""
+        return statistics.median(self.ask(f"{jobs} {calls}"))
+
+    def ask(self, request: str) -> list[float]:
         client = self.processes[-1]
         assert client.stdin and client.stdout
-        os.write(client.stdin.fileno(), f"{jobs} {calls}\n".encode())
+        os.write(client.stdin.fileno(), f"{request}\n".encode())
         if not select.select([client.stdout], [], [], TIMEOUT)[0] or not (line := client.stdout.readline()):
             raise self.failure("the client has failed or does not answer")
-        return float(statistics.median(json.loads(line)))
+        return list(json.loads(line))
 
     def members(self) -> Iterator[tuple[str, int, float]]:
         """Yields the role, the pid and the CPU time of each process."""
@@ -159,6 +162,8 @@ def start_flow(system: System, flags: argparse.Namespace, worker: list[str], con
         "WorkPullingFlow": {"queue": {"type": "Local"}, "results": {}},
         "WorkerPool": pool | {"template": {"spec": {"containers": [app | {"workingDir": str(HERE)}]}}},
     }
+    if not worker:
+        del specs["WorkerPool"]
     head = {"apiVersion": "workpulling.dev/v1alpha1", "metadata": {"name": "bench"}}
     manifest, data = system.dir / "flow.yaml", system.dir / "data"
     manifest.write_text("\n---\n".join(json.dumps(head | {"kind": kind, "spec": spec}) for kind, spec in specs.items()))
@@ -217,13 +222,17 @@ def start_celery(system: System, flags: argparse.Namespace) -> None:
     system.start(*PYTHON, "celery", "chord" if system.name in CHORDS else "client", client=True)
 
 
-def start_bullmq(system: System, flags: argparse.Namespace) -> None:
+def start_durable_redis(system: System) -> None:
     system.env["BENCH_ADDRESS"] = address = str(system.dir / "redis.sock")
-    system.env |= {"BENCH_CONCURRENCY": str(flags.node_concurrency), "BENCH_CHUNK": str(flags.bullmq_chunk)}
     # Snapshots and rewrites of the log are off, so that Redis does not fork during another system's round.
     options = ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0"]
     system.start("redis-server", "--port", "0", "--unixsocket", address, "--dir", str(system.dir), *options)
     system.await_listener(address)
+
+
+def start_bullmq(system: System, flags: argparse.Namespace) -> None:
+    start_durable_redis(system)
+    system.env |= {"BENCH_CONCURRENCY": str(flags.node_concurrency), "BENCH_CHUNK": str(flags.bullmq_chunk)}
     system.start(*NODE, "bullmq", "worker")
     system.start(*NODE, "bullmq", "client", client=True)
 

@@ -340,6 +340,8 @@ large-rows: |
   | sidecars-grpc-local | 760 | 550–870 | 2,400 µs |
   | direct-postgres | 340 | 320–430 | 3,000 µs |
   | river | 170 | 120–190 | 11,000 µs |
+limits: |
+  `make bench-limits` has no recorded result.
 losses: |
   | Loss of one worker | Three workers ready again | Reruns |
   |---|---:|---:|
@@ -549,6 +551,8 @@ transactions: |
   | The same: 99th percentile | 78 ms | 410 ms | **0.19** |
   | Seven jobs, each after a quiet minute: median | 420 ms | 2.0 ms | **210** |
   | The same: slowest | 800 ms | 6.2 ms | **130** |
+unique: |
+  `make bench-unique` has no recorded result.
 wake: |
   | From the submission until | Median | Longest |
   |---|---:|---:|
