@@ -12,29 +12,60 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/queue/postgres"
+	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 var restartJobs = flag.Int("restart-jobs", 100_000, "how many jobs wait in BenchmarkRestart")
 
-// BenchmarkRestart opens a Local queue of waiting jobs with 32-byte payloads and starts a producer
-// on it. peak-MiB is the most memory that the Go runtime held until the producer ran. It excludes
-// the queue's mapped file, whose pages the kernel can reclaim.
+// BenchmarkRestart opens a queue of waiting jobs with 32-byte payloads and starts a producer on it. The
+// jobs are plain, or all but one belong to a limited task. It reports the seconds until the load has
+// ended, until a job without limits could start, and until no job waits for the recovery.
+// peak-MiB is the most memory that the Go runtime held meanwhile. It excludes a Local queue's mapped file,
+// whose pages the kernel can reclaim.
 func BenchmarkRestart(b *testing.B) {
-	options := local.Options{Dir: b.TempDir(), FlowUID: "restart"}
-	withLocalQueue(b, options, func(q queue.FeatureQueue) { storeJobs(b, q, *restartJobs) })
+	for _, kind := range []string{"Local", "PostgreSQL"} {
+		for _, backlog := range []struct {
+			name string
+			task protocol.Task
+		}{
+			{name: "plain"},
+			{name: "limited", task: protocol.Task{Name: "book", Concurrency: 1}},
+			{name: "per", task: protocol.Task{Name: "book", Concurrency: 1, Per: "account"}},
+		} {
+			b.Run(kind+"/"+backlog.name, func(b *testing.B) { benchmarkRestart(b, queueOpener(b, kind), backlog.task) })
+		}
+	}
+}
+
+func benchmarkRestart(b *testing.B, open opener, task protocol.Task) {
+	b.Helper()
+	withQueue(b, open, func(q queue.FeatureQueue) { storeJobs(b, q, *restartJobs, task) })
 	var peak uint64
+	seconds := map[string]float64{}
 	for b.Loop() {
 		peak = max(peak, peakMemory(func() {
-			withLocalQueue(b, options, func(q queue.FeatureQueue) { runUntilLoaded(b, q, *restartJobs) })
+			began := time.Now()
+			withQueue(b, open, func(q queue.FeatureQueue) {
+				stats := runUntilLoaded(b, q, *restartJobs, func(stage string) { seconds[stage] += time.Since(began).Seconds() })
+				if task.Limited() && len(stats.LimitedTasks) == 0 {
+					b.Error("the producer has not read the stored table of tasks")
+				}
+			})
 		}))
 	}
 	b.ReportMetric(float64(peak)/(1<<20), "peak-MiB")
+	for stage, sum := range seconds {
+		b.ReportMetric(sum/float64(b.N), stage+"-s")
+	}
 }
 
 // The bound leaves room for the ids that the queue makes, which take more under the race detector.
@@ -47,15 +78,29 @@ func TestALoadDoesNotCollectItsRows(t *testing.T) {
 	}
 	defer back.Close()
 	before := allocatedBytes()
-	runUntilLoaded(t, longQueue{FeatureQueue: back, thousands: jobs / 1000}, jobs)
+	runUntilLoaded(t, longQueue{FeatureQueue: back, thousands: jobs / 1000}, jobs, func(string) {})
 	if perJob := (allocatedBytes() - before) / jobs; perJob > 150 {
 		t.Errorf("the load allocated %d bytes for each job, want at most 150", perJob)
 	}
 }
 
-func withLocalQueue(b *testing.B, options local.Options, use func(queue.FeatureQueue)) {
+// opener opens the same queue each time.
+type opener func() (queue.FeatureQueue, error)
+
+func queueOpener(b *testing.B, kind string) opener {
 	b.Helper()
-	q, err := local.Open(b.Context(), options)
+	if kind == "Local" {
+		options := local.Options{Dir: b.TempDir(), FlowUID: "restart"}
+		return func() (queue.FeatureQueue, error) { return local.Open(b.Context(), options) }
+	}
+	server := postgrestest.Start(b)
+	options := postgres.Options{ConnString: server.URL(server.Database(b)), FlowUID: "restart"}
+	return func() (queue.FeatureQueue, error) { return postgres.New(b.Context(), options) }
+}
+
+func withQueue(b *testing.B, open opener, use func(queue.FeatureQueue)) {
+	b.Helper()
+	q, err := open()
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -65,17 +110,26 @@ func withLocalQueue(b *testing.B, options local.Options, use func(queue.FeatureQ
 	}
 }
 
-func storeJobs(b *testing.B, q queue.FeatureQueue, jobs int) {
+// storeJobs gives all jobs but the last to task, if that is limited. Each has an account of its own.
+func storeJobs(b *testing.B, q queue.FeatureQueue, jobs int, task protocol.Task) {
 	b.Helper()
 	_, epoch, err := q.Load(b.Context(), "fill", func(queue.Row) error { return nil })
 	if err != nil {
 		b.Fatal(err)
 	}
-	payload := make([]byte, 32)
+	if task.Limited() {
+		table := &protocol.TaskTable{Tasks: []protocol.Task{task}, Others: true}
+		if err := q.WriteMetadata(b.Context(), epoch, []queue.Metadata{{Key: "tasks", Value: table.JSON()}}, nil); err != nil {
+			b.Fatal(err)
+		}
+	}
 	for stored := 0; stored < jobs; {
 		batch := queue.Batch{Cursor: int64(stored)}
 		for ; stored < jobs && len(batch.Stores) < 1024; stored++ {
-			job := protocol.Job{MessageID: fmt.Sprintf("job-%032d", stored), Payload: payload}
+			job := protocol.Job{MessageID: fmt.Sprintf("job-%032d", stored), Payload: fmt.Appendf(nil, `{"account":"%018d"}`, stored)}
+			if task.Limited() && stored < jobs-1 {
+				job.Headers = map[string]string{cloudevents.TypeHeader: task.Name}
+			}
 			batch.Stores = append(batch.Stores, queue.StoreRequest{Job: job})
 		}
 		if _, err := q.Apply(b.Context(), epoch, batch); err != nil {
@@ -84,26 +138,34 @@ func storeJobs(b *testing.B, q queue.FeatureQueue, jobs int) {
 	}
 }
 
-// runUntilLoaded runs a producer until it has loaded the jobs.
-func runUntilLoaded(tb testing.TB, q queue.FeatureQueue, jobs int) {
+// runUntilLoaded runs a producer until no job waits for its recovery, and calls reached at each stage.
+func runUntilLoaded(tb testing.TB, q queue.FeatureQueue, jobs int, reached func(stage string)) endpoint.ProducerStats {
 	tb.Helper()
-	loaded := make(chan struct{})
 	producer := endpoint.NewProducer(endpoint.ProducerOptions{
 		Config: delivery.DefaultControllerConfig(), Queue: q, Owner: "test", Log: logr.Discard(),
-		OnWaiting: sync.OnceFunc(func() { close(loaded) }),
 	})
-	ctx, stop := context.WithTimeout(tb.Context(), 5*time.Minute)
+	ctx, stop := context.WithTimeout(tb.Context(), 10*time.Minute)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
 	running.Go(func() { _ = producer.Run(ctx) })
-	select {
-	case <-loaded:
-	case <-ctx.Done():
+	var stats endpoint.ProducerStats
+	await := func(stage string, done func() bool) {
+		for tick := time.Tick(10 * time.Millisecond); !done(); <-tick {
+			var err error
+			if stats, err = producer.Stats(ctx); err != nil {
+				tb.Fatalf("before the stage %s: %v", stage, err)
+			}
+		}
+		reached(stage)
 	}
-	if stats, err := producer.Stats(ctx); err != nil || stats.BacklogJobs != jobs {
-		tb.Fatalf("%d jobs wait (%v), want %d", stats.BacklogJobs, err, jobs)
+	await("loaded", func() bool { return stats.Phase == delivery.PhaseRunning })
+	await("unlimited", func() bool { return stats.Waits[waits.Slot] > 0 })
+	await("recovered", func() bool { return stats.Waits[waits.Recovery] == 0 })
+	if stats.BacklogJobs != jobs {
+		tb.Fatalf("%d jobs wait, want %d", stats.BacklogJobs, jobs)
 	}
+	return stats
 }
 
 // peakMemory samples the memory of the Go runtime while f runs.
