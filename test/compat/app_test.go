@@ -36,6 +36,13 @@ const (
 	endlessPayload       = "endless"
 )
 
+// With obeyPayloads, the app announces taskTable and fails each failure job. With confirmAll it announces
+// nothing, so a job is limited only by a stored table.
+const (
+	limitedTask = "book"
+	taskTable   = `{"tasks":[{"name":"book","concurrency":1,"per":"account","startsPerSecond":50,"onFailure":"mark_failed"},{"name":"mark_failed"}]}`
+)
+
 // appLog is what the app logs for each job.
 var appLog = strings.Repeat("log\n", 1024)
 
@@ -60,16 +67,23 @@ func serveApp(mode appMode, deliveriesFile string) error {
 	return http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		payload, err := recordDelivery(file, r)
 		asksFor := func(prefix string) bool { return mode == obeyPayloads && bytes.HasPrefix(payload, []byte(prefix)) }
+		lacksLimits := r.Header.Get("Ce-Type") == limitedTask && r.Header.Get("Workpulling-Limited") == ""
 		w.Header().Set("Workpulling-Log", "0 "+base64.StdEncoding.EncodeToString([]byte(appLog)))
 		switch {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusInternalServerError)
+		case mode == obeyPayloads && lacksLimits:
+			_, err := callSidecar(r, http.MethodPut, "/tasks", []byte(taskTable))
+			w.Header().Set("Retry-After", "1")
+			http.Error(w, fmt.Sprint("announcing the tasks: ", err), http.StatusServiceUnavailable)
+		case mode == obeyPayloads && r.Header.Get("Ce-Workpullingfailed") != "":
+			http.Error(w, "out of order", http.StatusInternalServerError)
 		case asksFor(rejectedPayload):
 			http.Error(w, "not a document", http.StatusUnprocessableEntity)
 		case asksFor(failingPayload):
 			http.Error(w, "out of order", http.StatusInternalServerError)
 		case asksFor(checkpointingPayload):
-			_, err := callCheckpoint(r, http.MethodPut, payload)
+			_, err := callSidecar(r, http.MethodPut, "/checkpoint", payload)
 			http.Error(w, fmt.Sprint("saving a checkpoint: ", err), http.StatusInternalServerError)
 		case asksFor(endlessPayload):
 			<-r.Context().Done()
@@ -94,7 +108,7 @@ func recordDelivery(file io.Writer, r *http.Request) (payload []byte, err error)
 		}
 	}
 	if r.Header.Get("Workpulling-Checkpoint-Bytes") != "" {
-		checkpoint, err := callCheckpoint(r, http.MethodGet, nil)
+		checkpoint, err := callSidecar(r, http.MethodGet, "/checkpoint", nil)
 		if err != nil {
 			return nil, err
 		}
@@ -105,13 +119,13 @@ func recordDelivery(file io.Writer, r *http.Request) (payload []byte, err error)
 
 // describesJob reports whether a header comes from stored data alone.
 func describesJob(header string) bool {
-	options := []string{"Content-Type", "Workpulling-Key", "Workpulling-Priority", "Workpulling-Expires"}
+	options := []string{"Content-Type", "Workpulling-Key", "Workpulling-Priority", "Workpulling-Expires", "Workpulling-Limited"}
 	isAttribute := strings.HasPrefix(header, "Ce-") && header != "Ce-Workpullingredelivered"
 	return isAttribute || slices.Contains(options, header)
 }
 
-func callCheckpoint(job *http.Request, method string, body []byte) ([]byte, error) {
-	request, err := http.NewRequestWithContext(job.Context(), method, job.Header.Get("Workpulling-Job-Url")+"/checkpoint", bytes.NewReader(body))
+func callSidecar(job *http.Request, method, route string, body []byte) ([]byte, error) {
+	request, err := http.NewRequestWithContext(job.Context(), method, job.Header.Get("Workpulling-Job-Url")+route, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

@@ -77,6 +77,7 @@ func (s *scenario) record(kind string) {
 
 	r = s.start(s.appPools(confirmAll, s.flows...)...)
 	for _, f := range s.flows {
+		r.expectMerges(f) // which changes the sequences of those jobs
 		r.finishJobs(f)
 		f.Deliveries = s.deliveries(confirmAll, f)
 		gomega.NewWithT(t).Expect(f.Deliveries).To(gomega.HaveLen(len(f.Unfinished)))

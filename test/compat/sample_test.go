@@ -39,6 +39,8 @@ type flow struct {
 	Language string
 	// Submissions can be repeated.
 	Submissions []*submission
+	// Merges are unique calls that were never sent. Each has the ID of the waiting job of its name.
+	Merges []*submission
 	// Answers has the body of each GET, by path. One that is not a JSON document of the API is summarized.
 	Answers map[string]any
 	// Erased are the paths that have no content any longer.

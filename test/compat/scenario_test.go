@@ -17,6 +17,7 @@ import (
 	"github.com/onsi/gomega"
 	"k8s.io/apimachinery/pkg/util/version"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -39,6 +40,7 @@ const (
 	finalSteps    feature = "0.7.0"
 	erasures      feature = "0.7.0"
 	outboxRows    feature = "0.7.0"
+	taskTables    feature = "0.8.0" // and unique names and failure jobs
 )
 
 // schedulePeriods has the period of each schedule. The last one is due whenever a sample is opened.
@@ -53,7 +55,9 @@ type scenario struct {
 	programs taskPrograms
 	// plain uses nothing that raises its queue's format, large only a large payload, and orders everything.
 	plain, large, orders *flow
-	tasks                []*flow
+	// limited has a table of tasks.
+	limited *flow
+	tasks   []*flow
 }
 
 func (s *scenario) has(f feature) bool {
@@ -86,6 +90,10 @@ func (s *scenario) defineFlows() {
 		s.large = &flow{Name: "large", Spec: []string{"payload: {maxBytes: 16777216}"}}
 		s.flows = append(s.flows, s.large)
 	}
+	if s.has(taskTables) {
+		s.limited = &flow{Name: "limited", Spec: []string{backOff}}
+		s.flows = append(s.flows, s.limited)
+	}
 	languages := map[string]feature{"python": sdkTasks, "typescript": sdkTasks, "go": goTasks, "celery": celeryTasks}
 	for _, language := range slices.Sorted(maps.Keys(languages)) {
 		if s.has(languages[language]) {
@@ -99,6 +107,9 @@ func (s *scenario) defineFlows() {
 // tree and in its journal.
 func (s *scenario) play() {
 	pools := s.appPools(obeyPayloads, s.plain, s.orders)
+	if s.limited != nil {
+		pools = append(pools, s.appPools(obeyPayloads, s.limited)...)
+	}
 	var taskPools []string
 	for _, f := range s.tasks {
 		taskPools = append(taskPools, s.programs.pool(s.t, f))
@@ -118,6 +129,7 @@ func (s *scenario) play() {
 		s.runClient(s.programs.command(s.t, f.Language, "submit"))
 	}
 	s.leaveOutboxRows()
+	s.leaveLimitedJobs(r)
 	s.leaveRunningAndWaitingJobs(r)
 	s.leaveWaitingBatches(r)
 	s.triggerSchedule(r, "waiting", stored)
@@ -257,6 +269,35 @@ func (s *scenario) leaveOutboxRows() {
 		f.Outbox = string(s.runClient(outbox))
 		s.execute(string(s.runClient(append(outbox, "--sql"))))
 		f.OutboxJobs = strings.Fields(string(s.runClient(s.programs.command(s.t, f.Language, "outbox"), "PATH="+python+":"+os.Getenv("PATH"))))
+	}
+}
+
+// leaveLimitedJobs leaves a table of tasks, a failure job that waits for its retry, and both kinds of unique job.
+func (s *scenario) leaveLimitedJobs(r *run) {
+	f := s.limited
+	if f == nil {
+		return
+	}
+	booking := func(id, payload string) *submission {
+		return &submission{Body: []byte(payload), Header: http.Header{
+			"Ce-Specversion": {"1.0"}, "Ce-Type": {limitedTask}, "Ce-Source": {"/shop"}, "Ce-Id": {id},
+		}}
+	}
+	r.awaitState(f, deadLettered, r.submit(f, booking("dead", rejectedPayload).with("Key", "tenant"))...)
+	r.eventually(func() int {
+		answer, err := r.request(f, http.MethodGet, jobPath(protocol.FailureJobPrefix+"1"), nil, nil)
+		if err != nil {
+			return 0
+		}
+		return decode[jobState](s.t, answer).Attempts
+	}).Should(gomega.Equal(1), "the attempts of the failure job")
+	for n, name := range []string{"true", "name=article-7"} {
+		call := func(id string) *submission {
+			return booking(fmt.Sprint(id, n), `{"account": 7}`).with("Unique", name).with("Delay", "86000h")
+		}
+		again := call("again")
+		again.ID = r.submit(f, call("unique"))[0]
+		f.Merges = append(f.Merges, again)
 	}
 }
 

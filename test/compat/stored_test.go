@@ -130,6 +130,7 @@ func (s sample) expectWhole(i *installation) {
 	i.callbacks.accept()
 	r = i.start(i.appPools(confirmAll, s.flows...)...)
 	for _, f := range s.flows {
+		r.expectMerges(f)
 		r.finishJobs(f)
 		i.expectDeliveries(f)
 		r.expectBatchesComplete(f)
@@ -197,6 +198,24 @@ func (r *run) expectRepeats(f *flow, submissions []*submission) {
 	for _, s := range submissions {
 		if got := r.post(f, s); got.New || got.ID != s.ID || got.Sequence != s.Sequence {
 			r.t.Errorf("the repeat of job %s of %s, number %d, was answered %+v", s.ID, f.Name, s.Sequence, got)
+		}
+	}
+}
+
+// expectMerges checks that this tree computes the unique names that the release has stored.
+func (r *run) expectMerges(f *flow) {
+	if len(f.Merges) == 0 {
+		return
+	}
+	// No call merges until the producer has given up on its earlier workers, and the other jobs wait for that too.
+	others := *f
+	others.Unfinished = slices.DeleteFunc(slices.Clone(f.Unfinished), func(id string) bool {
+		return slices.ContainsFunc(f.Merges, func(s *submission) bool { return s.ID == id })
+	})
+	r.finishJobs(&others)
+	for _, s := range f.Merges {
+		if got := r.post(f, s); got.New || got.ID != s.ID {
+			r.t.Errorf("a unique call with the name of job %s of %s was answered %+v", s.ID, f.Name, got)
 		}
 	}
 }
