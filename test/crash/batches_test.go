@@ -63,7 +63,7 @@ func killUnderBatches(t *testing.T, retention time.Duration) {
 type batchLedger struct {
 	load       *prober.Load // only for its address and credentials
 	callback   string
-	calledBack sync.Map // of completion
+	calledBack sync.Map // of completion, and of jobCallback
 	// retention is that of the results, or 0 for the default, which outlasts the run. With a short one,
 	// every batch has a final step, because nothing else keeps its results for a check.
 	retention time.Duration
@@ -79,6 +79,12 @@ type completion struct {
 	Batch  string              `json:"batch"`
 	Total  int64               `json:"total"`
 	Counts jobjson.BatchCounts `json:"counts"`
+}
+
+// jobCallback is what the callback of a job says.
+type jobCallback struct {
+	ID    string `json:"id"`
+	State string `json:"state"`
 }
 
 // batchRecord is the ledger's entry for one batch.
@@ -104,12 +110,16 @@ func newBatchLedger(t *testing.T, retention time.Duration) *batchLedger {
 	t.Helper()
 	l := &batchLedger{retention: retention}
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var c completion
+		var c struct {
+			completion
+			jobCallback
+		}
 		if err := json.NewDecoder(r.Body).Decode(&c); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		l.calledBack.Store(c, true)
+		l.calledBack.Store(c.completion, true)
+		l.calledBack.Store(c.jobCallback, true)
 	}))
 	t.Cleanup(receiver.Close)
 	l.callback = receiver.URL
@@ -234,7 +244,7 @@ func (l *batchLedger) work(ctx context.Context, b *batchRecord, replaceByName, f
 }
 
 func (b *batchRecord) header(row int) http.Header {
-	header := http.Header{"Ce-Specversion": {"1.0"}, "Ce-Id": {b.rows[row].EventID}, "Ce-Source": {prober.Source}, "Ce-Type": {"row"}}
+	header := eventHeader(b.rows[row], "row")
 	if row < keyedRows {
 		header.Set("Workpulling-Key", b.name)
 	}

@@ -118,6 +118,11 @@ func (a *app) ServeHTTP(answer http.ResponseWriter, request *http.Request) {
 	start := Entry{Boot: a.boot, Run: run, MessageID: id, Attempt: attempt, SHA256: hex.EncodeToString(sum[:])}
 	// What has started goes on when the sidecar goes away, as apps do that are not told.
 	ctx := context.WithoutCancel(request.Context())
+	if !useTask(ctx, request, &start) {
+		answer.Header().Set("Retry-After", "1")
+		http.Error(answer, "the producer does not apply the task's limits yet", http.StatusServiceUnavailable)
+		return
+	}
 	if !useFeature(ctx, request, &start, &conduct) {
 		http.Error(answer, "the sidecar does not answer", http.StatusServiceUnavailable)
 		return

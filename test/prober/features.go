@@ -29,7 +29,8 @@ const (
 	resumed   feature = "resumed"   // it fails until it receives a checkpoint
 	orderedA  feature = "key-a"     // the flow must order its keys strictly
 	orderedB  feature = "key-b"
-	long      feature = "long" // it extends its timeout and takes longJob; see Load.LongEvery
+	long      feature = "long"     // it extends its timeout and takes longJob; see Load.LongEvery
+	rejected  feature = "rejected" // see Job.Rejected
 )
 
 var features = []feature{delayed, high, low, expired, cancelled, resumed, orderedA, orderedB}
@@ -67,6 +68,12 @@ func (j Job) asLong() Job {
 	if featureOf(j.EventID) == "" && !Poisoned(j.EventID) {
 		j.EventID += featureMark + string(long)
 	}
+	return j
+}
+
+// Rejected returns a job that the app rejects in every run. Its id must not have a feature yet.
+func (j Job) Rejected() Job {
+	j.EventID += featureMark + string(rejected)
 	return j
 }
 
@@ -181,6 +188,8 @@ func useFeature(ctx context.Context, delivery *http.Request, start *Entry, c *co
 		return true
 	case cancelled:
 		c.takes, c.status = time.Second, http.StatusServiceUnavailable
+	case rejected:
+		c.status = http.StatusUnprocessableEntity
 	case long:
 		extension := fmt.Sprintf(`{"extendTimeoutSeconds": %d}`, 2*longJob/time.Second)
 		status, _, err := exchange(ctx, checkpointClient, http.MethodPost, delivery.Header.Get("Workpulling-Job-Url")+"/progress", "", extension)

@@ -20,6 +20,8 @@ type Entry struct {
 	Attempt   int    `json:"attempt,omitempty"`
 	// SHA256 is the hash of the payload that a start was given.
 	SHA256 string `json:"sha256,omitempty"`
+	// Failed is the id of the dead letter, in the start of a failure job.
+	Failed string `json:"failed,omitempty"`
 
 	// Status is what an end answered, 0 in a start.
 	Status int `json:"status,omitempty"`

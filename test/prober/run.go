@@ -14,7 +14,8 @@ type Run struct {
 	// Ended is 0 for a run that ended with its app.
 	Ended  Moment
 	Status int
-	// Resumed and Saved are those of the Entry.
+	// The other fields are those of the Entry.
+	SHA256, Failed string
 	Resumed, Saved bool
 }
 
@@ -33,7 +34,7 @@ func Runs(ledgers map[string][]Entry) map[string][]Run {
 		for _, e := range ledgers[worker] {
 			k := key{worker, e.Boot, e.Run}
 			if e.Status == 0 {
-				open[k] = &Run{Worker: worker, Attempt: e.Attempt, Began: e.At, Resumed: e.Resumed}
+				open[k] = &Run{Worker: worker, Attempt: e.Attempt, Began: e.At, SHA256: e.SHA256, Failed: e.Failed, Resumed: e.Resumed}
 				found[e.MessageID] = append(found[e.MessageID], open[k])
 			} else if r := open[k]; r != nil {
 				r.Ended, r.Status, r.Saved = e.At, e.Status, e.Saved
