@@ -153,9 +153,12 @@ func (r *run) produceOver(dial func(context.Context) (endpoint.ProducerStream, e
 	for n := 0; ; {
 		for ; n < count && open < cap(answers) && !(r.untilFull && r.full.Load()); n, open = n+1, open+1 {
 			job := protocol.Job{MessageID: strconv.Itoa(first + n), Payload: r.content}
-			if r.keyed {
+			switch {
+			case r.limited:
+				job = r.limitedJob(first + n)
+			case r.keyed:
 				job.Headers = map[string]string{protocol.HeaderKey: job.MessageID}
-			} else if padding != "" {
+			case padding != "":
 				job.Headers = map[string]string{"ce-padding": padding}
 			}
 			client.Post(endpoint.Submission{Job: job, Reply: &reply{job: job, answers: answers}})
@@ -231,6 +234,10 @@ func (r *run) serveCallbacks() string {
 
 // outcome handles a delivery of a stream.
 func (r *run) outcome(d *appv1.Delivery) *appv1.Outcome {
+	if d.GetLimited() {
+		r.limitedStarts.Add(1)
+		return &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_CONFIRMED}
+	}
 	if r.postpone {
 		if _, again := r.postponed.LoadOrStore(d.GetMessageId(), true); !again {
 			text := strings.Repeat("r", protocol.MaxReasonBytes)
@@ -253,7 +260,11 @@ func (r *run) serveStream(socket string) error {
 	if err != nil {
 		return err
 	}
-	err = stream.Send(&appv1.AppFrame{Hello: &appv1.Hello{Version: 1, App: "test"}, EarlierEnded: true})
+	hello := &appv1.AppFrame{Hello: &appv1.Hello{Version: 1, App: "test"}, EarlierEnded: true}
+	if r.limited {
+		hello.Tasks = string((&protocol.TaskTable{Tasks: []protocol.Task{limitedTask}, Others: true}).JSON())
+	}
+	err = stream.Send(hello)
 	for err == nil {
 		var frame *appv1.SidecarFrame
 		frame, err = stream.Recv()

@@ -59,6 +59,9 @@ type scenario struct {
 	postpone, checkpoint, callback bool
 	// perBatch is how many jobs share a named batch.
 	perBatch int
+	// limited makes produce submit jobs of limitedTask, each with a key and a value of its own, and the
+	// stream app announce that task. unique also gives each job a name.
+	limited, unique bool
 }
 
 // scenarios returns the cases for a limit, which holds jobs of largest bytes. Each asks
@@ -177,7 +180,8 @@ type run struct {
 	postponed sync.Map // by message id
 
 	stored, handled, calledBack atomic.Int64
-	full                        atomic.Bool // the queue has refused a job
+	limitedStarts               atomic.Int64 // which handled leaves out
+	full                        atomic.Bool  // the queue has refused a job
 }
 
 func newRun(t *testing.T, own cgroup, limit int, s scenario) *run {
