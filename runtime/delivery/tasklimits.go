@@ -147,6 +147,7 @@ func (l *taskLimiter) apply(now Now, t *limitedTask) {
 	}
 	if t.StartsPerSecond > 0 {
 		limit.Slots = t.slots
+		limit.Burst = t.maxPrefetched()
 	} else if t.unclassified && t.Per != "" { // all its jobs could have one value
 		limit.Slots = t.Concurrency
 	}

@@ -2,10 +2,8 @@ package producer
 
 import (
 	"math"
-	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/waits"
@@ -73,12 +71,7 @@ func (r readAhead) blockedByKeys() int {
 // waitingForTasks counts the flow's jobs that their task or their unique name holds back.
 func (r readAhead) waitingForTasks() int {
 	w := r.flow.Waits
-	jobs := int(w[waits.TaskConcurrency] + w[waits.TaskValue] + w[waits.TaskRate] + w[waits.TaskSuspended] + w[waits.Unique])
-	// While a task's next start waits for a slot, all its jobs are startable, but they want only the slots that its rate can use.
-	if slices.ContainsFunc(r.flow.LimitedTasks, func(t delivery.LimitedTask) bool { return t.StartsPerSecond > 0 }) {
-		jobs += max(0, r.flow.Startable+r.flow.InFlight-r.flow.WantedSlots)
-	}
-	return jobs
+	return int(w[waits.TaskConcurrency] + w[waits.TaskValue] + w[waits.TaskRate] + w[waits.TaskSuspended] + w[waits.Unique])
 }
 
 // blockedByTasks counts those of waitingForTasks that must be the source's. A higher guess would let

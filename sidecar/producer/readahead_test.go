@@ -32,13 +32,6 @@ func TestSourcesReadAheadAndAskForSlots(t *testing.T) {
 		"a flow's limit":     {stats: delivery.Stats{SlotLimit: 3, Slots: 10, Jobs: counts{Running: 3, Blocked: 6}, Startable: 6, WantedSlots: 3}, wanted: 3},
 		"blocked keys":       {stats: delivery.Stats{SlotLimit: none, Slots: 10, Jobs: counts{Running: 3, Blocked: 90}, WantedSlots: 3}, room: 20, wanted: 4},
 		"scheduled jobs":     {stats: delivery.Stats{SlotLimit: none, Jobs: counts{Scheduled: 90}}, room: 1, wanted: 1},
-		"a task's rate, and no free slot": {
-			stats: delivery.Stats{
-				SlotLimit: none, Slots: 1, Jobs: counts{Running: 1, Runnable: 90}, InFlight: 1, Startable: 90, WantedSlots: 2,
-				LimitedTasks: []delivery.LimitedTask{{StartsPerSecond: 1}},
-			},
-			wanted: 3,
-		},
 		"full of scheduled":  {stats: delivery.Stats{SlotLimit: none, Jobs: counts{Scheduled: 90}}, full: true},
 		"no backlog allowed": {stats: delivery.Stats{SlotLimit: none}, full: true, wanted: 1000},
 	} {

@@ -98,7 +98,7 @@ func (r *guardedTrial) start() bool {
 
 func (r *guardedTrial) setTask(id TaskID) {
 	stops := []waits.Reason{waits.Slot, waits.Slot, waits.Slot, waits.TaskRate, waits.TaskSuspended}
-	r.tasks[id] = TaskLimit{Concurrency: r.rng.IntN(3), PerValue: 1 + r.rng.IntN(2), Slots: r.rng.IntN(3), Stop: stops[r.rng.IntN(len(stops))]}
+	r.tasks[id] = TaskLimit{Concurrency: r.rng.IntN(3), PerValue: 1 + r.rng.IntN(2), Slots: r.rng.IntN(3), Burst: r.rng.IntN(3), Stop: stops[r.rng.IntN(len(stops))]}
 	r.x.SetTask(id, r.tasks[id])
 }
 
@@ -334,6 +334,24 @@ func TestWantedSlotsOfLimitedJobs(t *testing.T) {
 		}
 		if got := x.Counts().Wanted; got != c.want {
 			t.Errorf("%s: %d slots are wanted, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestJobsBeyondABurstWaitForTheRate(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit TaskLimit
+		want  waits.Counts
+	}{
+		"rate":                     {TaskLimit{Burst: 2}, waits.Counts{waits.Slot: 2, waits.TaskRate: 8}},
+		"rate below concurrency":   {TaskLimit{Burst: 2, Concurrency: 3}, waits.Counts{waits.Slot: 2, waits.TaskRate: 8}},
+		"concurrency below a rate": {TaskLimit{Burst: 2, Concurrency: 1}, waits.Counts{waits.Slot: 1, waits.TaskConcurrency: 9}},
+	} {
+		x := adder{Index: New(Limits{})}
+		x.SetTask(1, c.limit)
+		x.add(10, Job{Guards: Guards{Task: 1}})
+		if got := x.Waits(); got != c.want {
+			t.Errorf("%s: the jobs wait for %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -25,6 +25,8 @@ type TaskLimit struct {
 	Concurrency, PerValue int
 	// Slots bounds the running and wanted jobs together.
 	Slots int
+	// Burst bounds the jobs that count as runnable. The others wait for the task's rate.
+	Burst int
 	// Stop is why no job may start, or else waits.Slot.
 	Stop waits.Reason
 }
@@ -89,8 +91,10 @@ func (t *task) room() int {
 	if t.Stop != waits.Slot {
 		return 0
 	}
-	return max(0, orUnlimited(t.Concurrency)-t.running)
+	return min(t.freeConcurrency(), orUnlimited(t.Burst))
 }
+
+func (t *task) freeConcurrency() int { return max(0, orUnlimited(t.Concurrency)-t.running) }
 
 func orUnlimited(limit int) int {
 	if limit == 0 {
@@ -124,8 +128,11 @@ func (t *task) admitted() keySums {
 
 // limitWait returns what the jobs beyond the task's room wait for.
 func (t *task) limitWait() waits.Reason {
-	if t.Stop != waits.Slot {
+	switch {
+	case t.Stop != waits.Slot:
 		return t.Stop
+	case t.room() < t.freeConcurrency() && t.Burst > 0:
+		return waits.TaskRate
 	}
 	return waits.TaskConcurrency
 }
