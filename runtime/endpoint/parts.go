@@ -54,6 +54,7 @@ func (p *Producer) buildParts() {
 	p.queries = jobQueries{controllerState: state, queue: p.queue, results: &p.results}
 	p.requests = jobRequests{jobQueries: &p.queries, step: p.step}
 	p.unique.locks = map[protocol.KeyHash]*nameLock{}
+	p.ownerRead = newSharedRead[queue.Owner]()
 	p.table = tableKeeper{maintenance: m, changed: make(chan struct{}, 1)}
 	p.failureJobs = failureJobs{
 		maintenance: m, submit: p.submitChecked, onRemoved: p.wakeCallbacks, wake: make(chan struct{}, 1), busy: make(chan struct{}, 1),

@@ -132,6 +132,7 @@ type Producer struct {
 	requests    jobRequests
 	deadLetters deadLetters
 	unique      nameLocks
+	ownerRead   *sharedRead[queue.Owner]
 	table       tableKeeper
 	failureJobs failureJobs
 

@@ -66,6 +66,8 @@ type nameLocks struct {
 type nameLock struct {
 	held  chan struct{} // has one element while it is locked
 	users int
+	// lastRead spares the next holders a read of the same job.
+	lastRead delivery.WaitingUnique
 }
 
 // LockUnique waits until no other caller has locked a unique name.
@@ -99,14 +101,25 @@ func (p *Producer) LockUnique(ctx context.Context, name protocol.KeyHash) (unloc
 }
 
 // WaitingUnique returns the job of a unique name that a submission can merge into, with its payload.
+// The caller must have locked the name.
 func (p *Producer) WaitingUnique(ctx context.Context, name protocol.KeyHash) (waiting delivery.WaitingUnique, found bool, err error) {
 	err = p.queries.whileRunning(ctx, func() { waiting, found = p.controller.WaitingUnique(name) })
 	if err != nil || !found || waiting.Job.Payload != nil {
 		return waiting, found, err
 	}
+	p.unique.mu.Lock()
+	last := &p.unique.locks[name].lastRead
+	p.unique.mu.Unlock()
+	if last.StoreSeq == waiting.StoreSeq && last.Epoch == waiting.Epoch {
+		waiting.Job = last.Job
+		return waiting, true, nil
+	}
 	waiting.Job, err = p.ReadJob(ctx, waiting.StoreSeq)
-	if errors.Is(err, ErrNotFound) || errors.As(err, new(*queue.DamagedError)) {
+	switch {
+	case errors.Is(err, ErrNotFound) || errors.As(err, new(*queue.DamagedError)):
 		return waiting, false, nil
+	case err == nil:
+		*last = waiting
 	}
 	return waiting, err == nil, err
 }
@@ -116,7 +129,7 @@ func (p *Producer) CheckOwner(ctx context.Context, epoch queue.Epoch) error {
 	if !p.options.Shared {
 		return nil
 	}
-	owner, err := p.queue.Owner(ctx)
+	owner, err := p.ownerRead.get(ctx, p.queue.Owner)
 	if err == nil && owner != (queue.Owner{Epoch: epoch, Address: p.options.Owner}) {
 		err = errors.New("another producer has taken the queue over")
 	}
