@@ -5,10 +5,12 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestCallersShareOnlyAReadThatBeganAfterThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		const failed, lateCallers = -1, 3
 		shared := newSharedRead[int]()
 		answers, got := make(chan int), make(chan int)

@@ -116,6 +116,7 @@ func (r *guardedTrial) advance(by int64) {
 	r.now += by
 	r.x.Expire(r.now, func(ID) {})
 	r.x.Advance(r.now, func(ID) {})
+	var ended []Job
 	for _, id := range slices.Collect(r.x.Expired) {
 		j := r.x.Job(id)
 		if r.x.Superseded(id) && r.x.guards.get(id).newer == 0 && j.Expires == 0 && r.x.names.find(j.Guards.Name).occupied == 0 {
@@ -123,7 +124,10 @@ func (r *guardedTrial) advance(by int64) {
 		}
 		r.x.Remove(id)
 		delete(r.waiting, j.Seq)
-		defer vacate(r.x, j)
+		ended = append(ended, j)
+	}
+	for _, j := range ended {
+		vacate(r.x, j)
 	}
 }
 
