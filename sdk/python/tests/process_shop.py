@@ -121,6 +121,11 @@ def nap(seconds):
     time.sleep(seconds)
 
 
+@app.task(rate="2/s")
+def paced():
+    return time.monotonic()
+
+
 @app.task
 async def wait(name, cleanup):
     try:

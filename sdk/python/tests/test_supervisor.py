@@ -208,6 +208,15 @@ def test_the_start_of_a_process_does_not_count_toward_a_timeout(shop):
         assert [attempt["outcome"] for attempt in job.wait(TIMEOUT).details["history"]] == ["confirmed"]
 
 
+def test_jobs_under_a_rate_that_wait_for_processes_do_not_start_together(shop):
+    (shop.dir / "import.slow").touch()
+    jobs = [shop.submit("paced") for _ in range(4)]
+    eventually(lambda: all(job.status().phase == "running" for job in jobs))
+    (shop.dir / "import.slow").unlink()
+    starts = sorted(job.result(TIMEOUT) for job in jobs)
+    assert starts[-1] - starts[0] > 1  # three pauses of half a second, less the delays of a busy machine
+
+
 def test_a_program_that_no_longer_starts_is_reported_once_and_costs_no_attempt(shop):
     for name in ("import.fails", "late.end"):
         (shop.dir / name).touch()

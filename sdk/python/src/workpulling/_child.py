@@ -18,6 +18,7 @@ from ._interpreter import Handover
 from ._job import Job, log, only_job, running
 from ._process import restore_signals_in_children, threads
 from ._stream import FRAME_LENGTH, encode_answer, encode_frame
+from ._task_table import Declaration
 
 try:
     _new_loop = importlib.import_module("uvloop").new_event_loop
@@ -29,10 +30,11 @@ REACHED_RUN = b"run"
 
 
 class JobService(Protocol):
-    """What a child needs of a Worker or an App."""
+    """What a supervisor and its children need of a Worker or an App."""
 
     _async_handlers: set[bool]
 
+    def _declarations(self) -> dict[str, Declaration] | None: ...
     def _start_plain(self) -> None: ...
     async def _start_serving(self) -> None: ...
     async def _serve_job(self, body: bytes, job: Job) -> Answer: ...

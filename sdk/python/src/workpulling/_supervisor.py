@@ -43,6 +43,8 @@ _EXIT_GRACE = 5
 # A job that has waited this long for a child gets its whole timeout again. A pool's shortest timeout is a second.
 _UNCOUNTED_WAIT_SECONDS = 0.02
 _RESTART_TIMEOUT_SECONDS = 0.25
+# A job under a rate may start late by this share of the time between two starts, or of a second.
+_RATE_TOLERANCE = 0.1
 _SLOW_START_SECONDS = 30
 _MAX_BACKOFF_SECONDS = 30
 _RUNS_AGAIN = (
@@ -192,13 +194,20 @@ class Supervisor:
             while child.free and self._waiting:
                 request = self._waiting.popleft()
                 has_waited = now - request.timeout_began > _UNCOUNTED_WAIT_SECONDS
-                if has_waited and not request.restart_timeout():
+                if has_waited and (self._has_missed_its_turn(request, now) or not request.restart_timeout()):
                     request.delay()
                     continue
                 child.request = request
                 child.tail.write(0, b"")  # it has the previous job's lines
                 child.sent_tail = None
                 child.stream.send(encode_frame(request.message.headers, request.message.body))
+
+    def _has_missed_its_turn(self, request: _Delivery, now: float) -> bool:
+        """Jobs under a rate that have waited for children would start together, so the producer spaces them again."""
+        declaration = (self._service._declarations() or {}).get(Job(request.message.headers).type)
+        if declaration is None or declaration.starts_per_second is None:
+            return False
+        return now - request.arrived > _RATE_TOLERANCE * max(1, 1 / declaration.starts_per_second)
 
     def _count_jobs(self) -> None:
         """Needs no limit, because the sidecar sends at most spec.concurrency jobs at once."""
