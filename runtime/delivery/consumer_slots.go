@@ -7,7 +7,9 @@ import (
 )
 
 // HangGrace returns how long after its timeout a handler may still answer before it counts as hung.
-func HangGrace(handlerTimeout time.Duration) time.Duration { return min(handlerTimeout, time.Minute) }
+func HangGrace(handlerTimeout time.Duration) time.Duration { return min(handlerTimeout, maxHangGrace) }
+
+const maxHangGrace = time.Minute
 
 // slots returns the worker's handler slots as this flow's controller needs to know them.
 func (c *Consumer) slots() protocol.Slots {

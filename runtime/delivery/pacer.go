@@ -65,6 +65,9 @@ type hungAttempts struct {
 type hungAttempt struct {
 	key    protocol.KeyHash
 	guards schedule.Guards
+	seq    int64
+	// graceEnds is when no one waits for its success any more.
+	graceEnds Now
 }
 
 // paceWindow is how much work a worker may prefetch. It is below recallAfter.
@@ -153,7 +156,7 @@ func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement
 			i = len(p.hung)
 			p.hung = append(p.hung, hungAttempts{pod: b.pod})
 		}
-		p.hung[i].attempts = append(p.hung[i].attempts, hungAttempt{j.Key, j.Guards})
+		p.hung[i].attempts = append(p.hung[i].attempts, hungAttempt{key: j.Key, guards: j.Guards, seq: j.Seq, graceEnds: now + maxHangGrace})
 		p.jobs.backlog.OccupyLimits(j.Key, j.Guards)
 		p.shares.AddAbandoned(now, j.Key, 1)
 	}
@@ -218,6 +221,18 @@ func (p *pacer) hungSlots() (n int) {
 		}
 	}
 	return n
+}
+
+// MaySucceedLate lists the jobs whose abandoned handler still runs, for at most a minute after its timeout.
+func (c *Controller) MaySucceedLate(now Now) (seqs []int64) {
+	for _, h := range c.pacer.hung {
+		for _, a := range h.attempts {
+			if now < a.graceEnds {
+				seqs = append(seqs, a.seq)
+			}
+		}
+	}
+	return seqs
 }
 
 // tooLate is the startWithin of a job that has expired.

@@ -247,5 +247,9 @@ func (p *Producer) confirmOwnership(a delivery.ConfirmOwnership) {
 }
 
 func (p *Producer) resolve(a delivery.ResolveClaims) {
-	p.startQueueOperation(true, func(context.Context) (delivery.Event, func()) { return p.deadLetters.resolve(a), nil })
+	p.failureJobs.resolving.Add(1)
+	p.startQueueOperation(true, func(context.Context) (delivery.Event, func()) {
+		defer p.failureJobs.resolving.Add(-1)
+		return p.deadLetters.resolve(a), nil
+	})
 }

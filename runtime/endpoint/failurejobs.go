@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
@@ -19,6 +20,8 @@ const (
 	// failurePage and failureBytes bound the callbacks and the payloads that are in memory together.
 	failurePage  = 256
 	failureBytes = 4 << 20
+	// heldRecheck is the time between two looks at the dead letters that may still succeed.
+	heldRecheck = 250 * time.Millisecond
 )
 
 // failureJobs stores the job of a protocol.Task.OnFailure for each dead letter. The queue asks for that with
@@ -26,16 +29,21 @@ const (
 // after a crash stores nothing.
 type failureJobs struct {
 	maintenance
+	*controllerState
 	submit    func(context.Context, []Submission, func(*submission) error) []Answer
 	onRemoved func()
 
 	wake chan struct{}
 	// asked counts the events that may have added callbacks, and done those that a whole pass has followed.
 	asked, done atomic.Uint64
+	// resolving counts the claims that are being written, each of which may confirm a dead letter.
+	resolving atomic.Int32
 
 	busy  chan struct{} // has one element during a pass, and guards the rest
 	epoch queue.Epoch
 	after int64 // the number of the last callback that was handled in that epoch
+	// held are the requests up to after whose handler may still succeed.
+	held []queue.Callback
 }
 
 // notify says that the queue may ask for further failure jobs.
@@ -49,13 +57,19 @@ func (f *failureJobs) notify() {
 func (f *failureJobs) pending() bool { return f.done.Load() != f.asked.Load() }
 
 func (f *failureJobs) run(ctx context.Context) {
-	f.repeatOnDemand(ctx, f.wake, "storing failure jobs failed", func() error { return f.catchUp(ctx) })
+	f.repeatOnDemand(ctx, f.wake, "storing failure jobs failed", func() error {
+		err := f.catchUp(ctx, f.awaitsLateSuccess)
+		if err == nil && f.pending() && len(f.wake) == 0 && sleep(ctx, f.clock, heldRecheck) {
+			nudge(f.wake)
+		}
+		return err
+	})
 }
 
 // await returns when no dead letter needs its payload for a failure job any more. It does not wait on a
 // full disk, because working dead letters off is a way to make room.
 func (f *failureJobs) await(ctx context.Context) error {
-	if err := f.catchUp(ctx); !isFull(err) {
+	if err := f.catchUp(ctx, holdNone); !isFull(err) {
 		return err
 	}
 	return nil
@@ -65,8 +79,28 @@ func isFull(err error) bool {
 	return errors.Is(err, queue.ErrFull) || errors.As(err, new(*QueueFullError))
 }
 
-// catchUp stores all failure jobs that the queue has asked for.
-func (f *failureJobs) catchUp(ctx context.Context) error {
+// holdPolicy returns which of the requests that have been read must wait.
+type holdPolicy func(context.Context) (holds func(queue.Callback) bool, _ error)
+
+func holdNone(context.Context) (func(queue.Callback) bool, error) {
+	return func(queue.Callback) bool { return false }, nil
+}
+
+// awaitsLateSuccess keeps a failure task from undoing the work of a handler that ends well after its timeout.
+func (f *failureJobs) awaitsLateSuccess(ctx context.Context) (func(queue.Callback) bool, error) {
+	var running []int64
+	var resolving bool
+	err := f.loop.call(ctx, func() {
+		if f.live() {
+			running = f.controller.MaySucceedLate(f.loop.now())
+		}
+		resolving = f.resolving.Load() > 0
+	})
+	return func(c queue.Callback) bool { return resolving || slices.Contains(running, c.StoreSeq) }, err
+}
+
+// catchUp stores the failure jobs that the queue has asked for, except those that must wait.
+func (f *failureJobs) catchUp(ctx context.Context, policy holdPolicy) error {
 	if !f.pending() {
 		return nil
 	}
@@ -77,7 +111,10 @@ func (f *failureJobs) catchUp(ctx context.Context) error {
 		return ctx.Err()
 	}
 	asked := f.asked.Load()
-	err := f.pass(ctx)
+	err := f.pass(ctx, policy)
+	if err == nil && len(f.held) > 0 {
+		return nil
+	}
 	if err == nil {
 		f.done.Store(asked)
 	}
@@ -87,25 +124,53 @@ func (f *failureJobs) catchUp(ctx context.Context) error {
 	return err
 }
 
-func (f *failureJobs) pass(ctx context.Context) error {
+func (f *failureJobs) pass(ctx context.Context, policy holdPolicy) error {
 	if epoch := f.queue.currentEpoch(); epoch != f.epoch {
-		f.epoch, f.after = epoch, 0
+		f.epoch, f.after, f.held = epoch, 0, nil
 	}
 	for {
 		page, _, err := f.queue.ListCallbacks(ctx, f.after, failurePage)
-		if err != nil || len(page) == 0 {
+		if err != nil {
 			return err
 		}
+		if len(page) == 0 {
+			return f.storeUnlessHeld(ctx, nil, policy)
+		}
 		last := page[len(page)-1].Number
-		for requests := slices.DeleteFunc(page, isForReceiver); len(requests) > 0; {
-			stored, err := f.store(ctx, requests)
-			if err != nil {
-				return err
-			}
-			requests = requests[stored:]
+		if err := f.storeUnlessHeld(ctx, slices.DeleteFunc(page, isForReceiver), policy); err != nil {
+			return err
 		}
 		f.after = last
 	}
+}
+
+// storeUnlessHeld handles new requests together with the held ones.
+func (f *failureJobs) storeUnlessHeld(ctx context.Context, requests []queue.Callback, policy holdPolicy) error {
+	if requests = slices.Concat(f.held, requests); len(requests) == 0 {
+		return nil
+	}
+	holds, err := policy(ctx)
+	if err != nil {
+		return err
+	}
+	var held, due []queue.Callback
+	for _, request := range requests {
+		if holds(request) {
+			held = append(held, request)
+		} else {
+			due = append(due, request)
+		}
+	}
+	for len(due) > 0 {
+		stored, err := f.store(ctx, due)
+		if err != nil {
+			return err
+		}
+		f.held = slices.DeleteFunc(f.held, func(c queue.Callback) bool { return c.Number <= due[stored-1].Number && !holds(c) })
+		due = due[stored:]
+	}
+	f.held = held
+	return nil
 }
 
 func isForReceiver(c queue.Callback) bool { return c.Status != queue.StatusFailureJob }

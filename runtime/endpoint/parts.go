@@ -57,7 +57,8 @@ func (p *Producer) buildParts() {
 	p.ownerRead = newSharedRead[queue.Owner]()
 	p.table = tableKeeper{maintenance: m, changed: make(chan struct{}, 1)}
 	p.failureJobs = failureJobs{
-		maintenance: m, submit: p.submitChecked, onRemoved: p.wakeCallbacks, wake: make(chan struct{}, 1), busy: make(chan struct{}, 1),
+		maintenance: m, controllerState: state, submit: p.submitChecked, onRemoved: p.wakeCallbacks,
+		wake: make(chan struct{}, 1), busy: make(chan struct{}, 1),
 	}
 	p.deadLetters = deadLetters{
 		controllerState: state, step: p.step, queue: p.queue, executor: p.executor, noteOutcomes: p.noteOutcomes, failureJobs: &p.failureJobs,

@@ -79,6 +79,7 @@ func (f *limitedFlow) restart() {
 }
 
 // work starts a worker with four slots. A job runs for the duration in its header "takes", and those of "load" are rejected.
+// One with the header "late" ignores its timeout.
 func (f *limitedFlow) work(uid string, tasks ...protocol.Task) (leave func()) {
 	config := delivery.DefaultConsumerConfig()
 	config.Concurrency = 4
@@ -107,6 +108,10 @@ func (f *limitedFlow) handle(ctx context.Context, d protocol.Delivery) endpoint.
 	f.runs = append(f.runs, taskRun{d.Job, time.Now()})
 	f.mu.Unlock()
 	takes, _ := time.ParseDuration(d.Job.Headers["takes"])
+	if late := d.Job.Headers["late"]; late != "" {
+		<-time.After(takes)
+		return endpoint.Result{Outcome: protocol.Confirmed, Uninterrupted: late == "success"}
+	}
 	select {
 	case <-time.After(takes):
 	case <-ctx.Done():
@@ -249,6 +254,39 @@ func TestAFailureJobPassesEveryBound(t *testing.T) {
 		callbacks, pending, err := f.producer.ListCallbacks(t.Context(), 0, 10)
 		f.want("what is left", []any{len(callbacks), pending, err, f.stats(t).FailureJobsMayFollow}, []any{0, int64(0), nil, false})
 	})
+}
+
+func TestAFailureJobWaitsForAHandlerPastItsTimeout(t *testing.T) {
+	timeout := delivery.DefaultConsumerConfig().HandlerTimeout
+	for name, c := range map[string]struct {
+		late    string
+		overrun time.Duration
+		// undone lists when the failure task starts, in whole seconds after the timeout.
+		undone []time.Duration
+	}{
+		"succeeds":   {"success", 20 * time.Second, nil},
+		"is stopped": {"stopped", 20 * time.Second, []time.Duration{20 * time.Second}},
+		"hangs":      {"stopped", 90 * time.Second, []time.Duration{time.Minute}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
+				f := newLimitedFlow(t, func(c *delivery.ControllerConfig) { c.MaxAttempts = 1 })
+				f.work("worker", loadTask)
+				timesOut := time.Now().Add(timeout)
+				f.store(taskJob("slow", "load", "{}", "late", c.late, "takes", (timeout + c.overrun).String()))
+				<-time.After(timeout + time.Second)
+				f.store(taskJob("bad", "load", "{}"))
+				<-time.After(2 * time.Minute)
+				undone := map[string][]time.Duration{"slow": nil}
+				for _, run := range f.ran("undo") {
+					id := run.Headers[protocol.HeaderFailed]
+					undone[id] = append(undone[id], run.at.Sub(timesOut).Truncate(time.Second))
+				}
+				f.want("the failure jobs' starts", undone, map[string][]time.Duration{"slow": c.undone, "bad": {time.Second}})
+				f.want("further ones may follow", f.stats(t).FailureJobsMayFollow, false)
+			})
+		})
+	}
 }
 
 func TestJobsThatExpireWithoutAWorkerGetFailureJobs(t *testing.T) {
