@@ -79,7 +79,6 @@ def compare_rates(flags: argparse.Namespace) -> None:
     for count, duration in (flags.rate, 1000), (1, 1000 // flags.rate):
         peer = measure("bullmq", f"{count} {duration}")
         print_row(f"BullMQ, `max: {count}, duration: {duration}`", peer)
-        print("| Ratio of ours to that |", " | ".join(f"{ratio:,.2f}" for ratio in ratios([*ours], [*peer])), "|")
 
 
 def main() -> None:

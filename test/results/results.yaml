@@ -341,7 +341,21 @@ large-rows: |
   | direct-postgres | 340 | 320–430 | 3,000 µs |
   | river | 170 | 120–190 | 11,000 µs |
 limits: |
-  `make bench-limits` has no recorded result.
+  `make bench-limits` at commit 8cd8f467ba2f, 2 cores, load average 1.10.
+
+  | Unique submissions a second | TypeScript SDK | BullMQ | Ratio |
+  |---|---|---|---|
+  | Distinct names | 7,052 (6,603 to 8,241) | 15,906 (15,433 to 16,434) | 0.46 (0.40 to 0.52) |
+  | 8 names, equal arguments | 8,292 (6,440 to 9,389) | 22,125 (19,459 to 22,862) | 0.37 (0.33 to 0.41) |
+  | 8 names, new arguments | 5,519 (5,395 to 5,546) | 12,548 (12,116 to 14,064) | 0.44 (0.39 to 0.45) |
+
+  Each cell is the median of the rounds, with their range.
+
+  | Limit | Starts a second | Shortest gap, ms | p99 gap, ms | Most starts in 100 ms |
+  |---|---|---|---|---|
+  | `rate: "20/s"` | 20.00 | 48.95 | 51.0 | 3 |
+  | BullMQ, `max: 20, duration: 1000` | 20.00 | 0.00 | 1001.8 | 20 |
+  | BullMQ, `max: 1, duration: 50` | 19.65 | 49.34 | 52.6 | 3 |
 losses: |
   | Loss of one worker | Three workers ready again | Reruns |
   |---|---:|---:|
@@ -436,7 +450,7 @@ pooler: |
   | 340 | 39–44 µs | 49–59 µs |
 restart: |
   A producer restarts over ten million waiting jobs of 32 B in a Local queue in 48 s, with a peak of 120 MiB of Go memory:
-  `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit e43fde5b, on two cores of an Intel Xeon.
+  `go test ./runtime/endpoint -run '^$' -bench Restart/Local/plain -benchtime 1x -timeout 30m -restart-jobs 10000000` at commit e43fde5b, on two cores of an Intel Xeon.
 restart-history: |
   `workpulling run` with the flow of `init --tasks` at commit b312184c, on two cores of an AMD EPYC. One run each.
 
@@ -445,6 +459,19 @@ restart-history: |
   | After a stop | 1,364 MB | 1.02 | 12 s | 131 MiB |
   | After a kill under load | 1,389 MB | 1.01 | 12 s | 150 MiB |
   | Without a free list | 20,912 MB | 16 | Not measured | 467 MiB |
+restart-limited: |
+  Restarts over a million waiting jobs, one run each, at commit 8cd8f467 on two cores of an AMD EPYC:
+  `go test ./runtime/endpoint -run '^$' -bench Restart -benchtime 1x -restart-jobs 1000000`.
+
+  | Jobs | Local queue | PostgreSQL |
+  |---|--:|--:|
+  | Of a task without limits | 1.3 s | 2.7 s |
+  | Of a limited task | 2.1 s | 3.5 s |
+  | Of a task with `per`, until other tasks can start | 2.1 s | 2.8 s |
+  | The same, until the task itself can start | 7.4 s | 11 s |
+
+  In `make test-memory FOCUS=AMillionLimited`, each job also has a key of its own, and the producer has its default limit of 512 MiB. It peaked at 451 MiB.
+  Another task's job started within 0.5 s of its submission. After a kill, that took 5.9 s, and the limited task started after 15 s.
 sdk: |
   `make bench-sdk ARGS='--only python celery python-processes celery-prefork typescript bullmq celery-workpulling celery-redis celery-rabbitmq --rounds 5 --jobs 5000 --broker-jobs 1000 --singles 100'`
   at commit d492c02d, on two cores of an AMD EPYC, with Celery 5.6, a RabbitMQ 4.2 quorum queue, Node.js 26, BullMQ 6.9 and Redis 8.8.
@@ -552,7 +579,12 @@ transactions: |
   | Seven jobs, each after a quiet minute: median | 420 ms | 2.0 ms | **210** |
   | The same: slowest | 800 ms | 6.2 ms | **130** |
 unique: |
-  `make bench-unique` has no recorded result.
+  `make bench-unique` at commit 8cd8f467ba2f, 2 cores, load average 1.10.
+
+  | Unique submissions a second | Go API | River | Ratio |
+  |---|---|---|---|
+  | Distinct names | 8540 (8202 to 8827) | 4097 (3683 to 4260) | 2.15 (1.93 to 2.32) |
+  | 8 names, equal arguments | 7123 (6263 to 7325) | 3369 (3210 to 3446) | 2.13 (1.86 to 2.22) |
 wake: |
   | From the submission until | Median | Longest |
   |---|---:|---:|
