@@ -94,6 +94,7 @@ var _ = Describe("The project of init --tasks", Label("init"), func() {
 		b.change(ctx, "secret/invoices-db", `{"stringData": {"url": "`+dsn+`"}}`) // a source reads this key
 		Expect(kubectl.Stream(ctx, strings.NewReader(fanOutSource), io.Discard, "-n", b.namespace, "apply", "-f", "-")).To(Succeed())
 		awaitTotal("total-285")
+		Eventually(b.get).WithContext(ctx).WithArguments("get", "workpullingflow/shop", "-o", "jsonpath={.status.limitedTasks[*].name}").Should(Equal("square"))
 
 		By("deleting the flow and the pool while a parent waits")
 		Expect(cli(`{"count": 100}`, "submit", "shop", "--type=parent", "--batch-id=late", "--delay=1h")).Error().NotTo(HaveOccurred())

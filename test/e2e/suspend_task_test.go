@@ -15,7 +15,7 @@ import (
 	wpclient "github.com/workpulling/workpulling/client"
 )
 
-var _ = Describe("A suspended task", Label("jobs"), func() {
+var _ = Describe("A suspended task", Label("jobs", "suspend-task"), func() {
 	It("keeps its jobs without waking a pool, also through a restart and a deletion, while other tasks run", func(ctx context.Context) {
 		const task, object = "dev.workpulling.e2e", "workpullingflow/documents"
 		b := newBed(ctx)

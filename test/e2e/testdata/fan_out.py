@@ -10,7 +10,7 @@ def parent(count: int) -> None:
     square.batch(range(count), then=finish.prepare())
 
 
-@app.task
+@app.task(concurrency=2, rate="50/s")
 def square(number: int) -> int:
     return number * number
 
