@@ -213,7 +213,7 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 		p.Queue, o.Authorizer = damagedQueue{queuetest.WithoutCapabilities(p.Queue)}, users
 	})
 	play(t, wrap(w.server.Config.Handler), []step{
-		{"admin", "GET capabilities", 200, `{"capabilities":["unique"]}`},
+		{"admin", "GET capabilities", 200, `{"capabilities":[]}`},
 		{"admin", later + "k x", 501, "scheduling"},
 		{"admin", "POST jobs Idempotency-Key:k x", 201, ""},
 		{"admin", "GET jobs/k", 200, `"state":"stored"`},
