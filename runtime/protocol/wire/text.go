@@ -26,7 +26,7 @@ func textChecked(m generated) bool {
 			all(b.GetStored(), func(s *pb.Stored) bool { return valid(s.GetSession(), s.GetMessageId()) }) &&
 			all(b.GetDeliveryConfirmed(), func(c *pb.DeliveryConfirmed) bool { return valid(c.GetSession(), c.GetMessageId()) })
 	case *appv1.AppFrame:
-		return frame.GetHello() == nil && len(frame.GetReports()) == 0 &&
+		return frame.GetHello() == nil && len(frame.GetReports()) == 0 && valid(frame.GetTasks()) &&
 			all(frame.GetOutcomes(), func(o *appv1.Outcome) bool { return valid(o.GetReason(), o.GetOutputContentType()) })
 	case *appv1.SidecarFrame:
 		return frame.GetWelcome() == nil && len(frame.GetRefusals()) == 0 && len(frame.GetCheckpointReplies()) == 0 &&
