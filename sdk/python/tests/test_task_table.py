@@ -279,7 +279,10 @@ def test_captured_jobs_that_run_together_keep_their_limits(limits, unique, peaks
         for number in range(6):
             await work.options(unique=unique).asubmit(number % 2)
             runs.append(asyncio.create_task(jobs.submitted[-1].arun()))
-            for _ in range(50):  # lets the job get as far as it can
+            async with asyncio.timeout(30):
+                while running["all"] < min(number + 1, peaks["all"]):  # noqa: ASYNC110
+                    await asyncio.sleep(0)
+            for _ in range(50):  # lets a job start that should not
                 await asyncio.sleep(0)
         all_submitted.set()
         return [outcome.state for outcome in await asyncio.gather(*runs)]
