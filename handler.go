@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -58,7 +57,7 @@ type JobFailure struct {
 
 // failureOf goes by the ID, because a failure task may pass its headers on to another job.
 func failureOf(id string, headers map[string]string) JobFailure {
-	if !strings.HasPrefix(id, protocol.FailureJobPrefix) {
+	if !protocol.IsFailureJob(id) {
 		return JobFailure{}
 	}
 	return JobFailure{ID: headers[protocol.HeaderFailed], Reason: headers[protocol.HeaderFailureReason]}

@@ -44,10 +44,7 @@ func (t *taskTable) announceTo(announce func(*protocol.TaskTable)) {
 func (t *taskTable) add(tasks []protocol.Task) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var known []protocol.Task
-	if t.table != nil {
-		known = t.table.Tasks
-	}
+	known := t.table.All()
 	next := &protocol.TaskTable{Tasks: slices.Clip(known), Others: true}
 	for _, task := range tasks {
 		i := slices.IndexFunc(known, func(other protocol.Task) bool { return other.Name == task.Name })

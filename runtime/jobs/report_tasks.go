@@ -11,7 +11,7 @@ import (
 // reportTasks adds to a report what the workers declare of their tasks, and which are suspended.
 func reportTasks(out *protocolv1.FlowStats, s delivery.Stats) {
 	declared := s.DeclaredTasks
-	out.AppliesTasks = declared != nil && slices.ContainsFunc(declared.Tasks, protocol.Task.NeedsProducer)
+	out.AppliesTasks = slices.ContainsFunc(declared.All(), protocol.Task.NeedsProducer)
 	for _, t := range s.LimitedTasks {
 		task := &protocolv1.LimitedTask{
 			Name: t.Name, Concurrency: int32(t.Concurrency), Per: t.Per, StartsPerSecond: t.StartsPerSecond,

@@ -12,10 +12,7 @@ const maxSuggested = 8
 
 // Names returns the sorted names of the tasks, or nil for a nil table.
 func (t *TaskTable) Names() (names []string) {
-	if t == nil {
-		return nil
-	}
-	for _, task := range t.Tasks {
+	for _, task := range t.All() {
 		names = append(names, task.Name)
 	}
 	slices.Sort(names)
