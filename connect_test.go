@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobs"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/socket"
 )
 
@@ -50,7 +51,7 @@ func TestConnectReadsItsOwnResults(t *testing.T) {
 	wantError(t, os.MkdirAll(dir+"/flows/shop", 0o700), nil)
 	p := newTestProducer(t)
 	server, err := socket.Serve(dir+"/flows/shop/producer.sock", 1<<20, func(r grpc.ServiceRegistrar) {
-		pb.RegisterWorkPullingServer(r, p.endpoint.LocalService("web"))
+		pb.RegisterWorkPullingServer(r, p.endpoint.LocalService(transport.Submitter{Subject: "web"}))
 		(&jobs.Server{Producer: func() *endpoint.Producer { return p.endpoint }, Access: jobs.AsApp("web")}).Register(r)
 	})
 	wantError(t, err, nil)

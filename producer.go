@@ -74,7 +74,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 		ListeningSince: listeningSince,
 		TracerProvider: options.TracerProvider, Flow: options.Flow, Results: options.Results.bounds(),
 	})
-	server := p.jobServer(jobs.AsAdministrator("the producer's program"))
+	server := p.jobServer(jobs.AsAdministrator(transport.Submitter{Subject: "the producer's program"}))
 	server.InProcess = true
 	loadTimeout := 2 * p.life.timeout() // once for the call of Run, and once for the load
 	limits := jobs.RetryLimits{Unavailable: loadTimeout, Full: options.CreditWait}

@@ -52,6 +52,8 @@ type request struct {
 	cancellations *int64
 	// resume is the value of the header: false, true or any.
 	resume string
+	// appIDs makes the ids of a submission those of the flow's app.
+	appIDs bool
 	// compare makes a submission store nothing.
 	compare bool
 
@@ -87,6 +89,9 @@ func (f *Flow) open(ctx context.Context, r request) (*http.Response, error) {
 	if r.cancellations != nil {
 		out.Header.Set("Workpulling-Cancellations", strconv.FormatInt(*r.cancellations, 10))
 		out.Header.Set("Workpulling-Resume", r.resume)
+	}
+	if r.appIDs {
+		out.Header.Set("Workpulling-Scope", "flow")
 	}
 	if r.compare {
 		out.Header.Set("Workpulling-Compare", "true")

@@ -47,6 +47,8 @@ type SubmitOptions struct {
 	// Source is the CloudEvents source of the jobs, and the scope of their ids. The default is the
 	// caller's name, so that two people never collide unless they choose the same source.
 	Source string
+	// AppIDs makes each ID that of the job, without a source, as when the flow's app submits it.
+	AppIDs bool
 	// Type is the CloudEvents type of the jobs, such as the name of a task. The default is dev.workpulling.job.
 	Type string
 	// Replace puts each job in the place of an earlier one with its id that waits, was cancelled or is a

@@ -301,7 +301,7 @@ func (s *submitter) newRequest(ctx context.Context) (request, error) {
 	role, err := s.flow.client.ownerRole(ctx)
 	r := request{
 		role: role, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson", replace: o.Replace, compare: o.CompareOnly,
-		batch: o.Batch, resume: strconv.FormatBool(s.resumes), cancellations: s.cancellations,
+		batch: o.Batch, resume: strconv.FormatBool(s.resumes), cancellations: s.cancellations, appIDs: o.AppIDs,
 	}
 	if o.Resume {
 		r.resume = "any"

@@ -33,7 +33,7 @@ paths:
         Needs the verb `create` on `workpullingflows/jobs`.
 
         One job is a CloudEvent in binary or structured mode, whose id is `source|id`, or a plain body with an `Idempotency-Key`, which
-        belongs to its submitter. A batch (at most 1,000 events) is answered by a list in the same order: 200 if all are stored, else 207.
+        belongs to its submitter, or with the verb `share` to the flow's app. A batch (at most 1,000 events) is answered by a list in the same order: 200 if all are stored, else 207.
         A stream (`application/x-ndjson`, one CloudEvent a line) is answered by lines in the same order, each a `LineOutcome`, while it comes
         in: 200, whatever becomes of its lines; a line waits up to 30 s for credit before its answer is 429.
         With `ce-specversion`, or with an `Idempotency-Key` and a first line that is no CloudEvent, the lines are the payload of one job.
@@ -153,8 +153,12 @@ paths:
           schema: {type: string, pattern: '^(true|false|without-step|members=[0-9]+)$'}
         - name: Idempotency-Key
           in: header
-          description: The id of a plain body among those of its submitter.
+          description: The id of a plain body among those of its submitter. For an account with the verb `share`, it is the job's id.
           schema: {type: string, minLength: 1}
+        - name: Workpulling-Scope
+          in: header
+          description: Makes the Idempotency-Key, or the id of each event, the job's id. It needs the verb `browse` or `share`, and does not change the job's owner.
+          schema: {const: flow}
         - name: Workpulling-Type
           in: header
           description: With Idempotency-Key, the event type of a plain body, such as the name of a task. It is percent-decoded.
@@ -364,7 +368,7 @@ paths:
       - name: id
         in: path
         required: true
-        description: The MessageID or, if no job has it, an Idempotency-Key of the caller. Percent-encoded.
+        description: A MessageID or an Idempotency-Key of the caller. The key comes first, unless it contains a `|`. Percent-encoded.
         schema: {type: string, minLength: 1}
       - name: source
         in: query

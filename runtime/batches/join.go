@@ -3,6 +3,7 @@ package batches
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,6 +23,8 @@ type Job struct {
 	New bool `json:"-"`
 	// OwnIfAnonymous makes the job count as the owner's if it has no submitter.
 	OwnIfAnonymous bool `json:"-"`
+	// OwnAs are further submitters whose job counts as the owner's.
+	OwnAs []string `json:"-"`
 }
 
 func idsOf(jobs []Job) []string {
@@ -132,8 +135,8 @@ func (x *transaction) hold(b *Batch, id string) {
 // belongsTo is also true if the queue no longer knows who submitted the finished job.
 func (x *transaction) belongsTo(owner string, job Job) bool {
 	stored, ok := x.inspect(job.MessageID)
-	return ok && stored.StoreSeq == job.StoreSeq &&
-		(stored.Submitter == owner || stored.Submitter == "" && (job.OwnIfAnonymous || !canRun(stored.Status)))
+	isOwn := stored.Submitter == owner || slices.Contains(job.OwnAs, stored.Submitter)
+	return ok && stored.StoreSeq == job.StoreSeq && (isOwn || stored.Submitter == "" && (job.OwnIfAnonymous || !canRun(stored.Status)))
 }
 
 func (x *transaction) create(owner, name string) *Batch {

@@ -32,22 +32,22 @@ func (p *Producer) Register(server grpc.ServiceRegistrar) {
 func (p *Producer) Service() pb.WorkPullingServer { return service{producer: p} }
 
 // LocalService is Service without authentication, for a listener that only trusted callers can
-// reach. They all act as subject. It serves producer streams and refuses workers.
-func (p *Producer) LocalService(subject string) pb.WorkPullingServer {
-	return service{producer: p, subject: subject}
+// reach. They all act as caller. It serves producer streams and refuses workers.
+func (p *Producer) LocalService(caller transport.Submitter) pb.WorkPullingServer {
+	return service{producer: p, caller: &caller}
 }
 
 // service implements the gRPC service of a Producer.
 type service struct {
 	pb.UnimplementedWorkPullingServer
 	producer *Producer
-	subject  string // whom every caller acts as; empty where callers present a token
+	caller   *transport.Submitter // whom every caller acts as; nil where callers present a token
 }
 
 // Pull serves one worker's stream until either side ends it.
 func (s service) Pull(stream pb.WorkPulling_PullServer) error {
 	p := s.producer
-	if s.subject != "" {
+	if s.caller != nil {
 		return status.Error(codes.PermissionDenied, "workers bind over TLS, with the token of their pod")
 	}
 	worker, err := s.worker(stream.Context())
@@ -274,7 +274,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 			return wire.Send(stream.Send, wire.EncodeToProducer(batches.Load(), messages...))
 		},
 		func() error {
-			budget, owner := p.penalties.Budget(submitter.Subject), submitter.Owner()
+			budget := p.penalties.Budget(submitter.Subject)
 			pressure := backpressure{producer: p}
 			silence := &silenceTimer{meter: traffic.Of(stream.Context()), expire: func() { out.Abort(errSilent) }}
 			for {
@@ -287,7 +287,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 				if frame.GetBatch() != nil {
 					batches.Store(true)
 				}
-				if err := p.fromProducer(conn, owner, out, frame, budget, spans); err != nil {
+				if err := p.fromProducer(conn, submitter, out, frame, budget, spans); err != nil {
 					return err
 				}
 				if err := pressure.wait(stream.Context(), frame); err != nil {
@@ -311,8 +311,8 @@ func (s service) submitter(ctx context.Context) (transport.Submitter, error) {
 }
 
 func (s service) identify(ctx context.Context) (transport.Submitter, error) {
-	if s.subject != "" {
-		return transport.Submitter{Subject: s.subject}, nil
+	if s.caller != nil {
+		return *s.caller, nil
 	}
 	token, err := transport.BearerOf(ctx)
 	if err != nil {
@@ -355,7 +355,7 @@ func (p *Producer) attachProducer(conn delivery.ConnID, out *transport.Outbox[pr
 // fromProducer passes the messages of a frame to the loop. Invalid submissions are refused
 // individually. A returned error ends the stream.
 func (p *Producer) fromProducer(
-	conn delivery.ConnID, owner string, out *transport.Outbox[protocol.ToProducer], frame *pb.ProducerFrame,
+	conn delivery.ConnID, by transport.Submitter, out *transport.Outbox[protocol.ToProducer], frame *pb.ProducerFrame,
 	budget *transport.Budget, spans *streamSpans,
 ) error {
 	messages, malformed := wire.DecodeFromProducer(frame)
@@ -372,12 +372,15 @@ func (p *Producer) fromProducer(
 		return nil
 	}
 	spans.start(messages)
+	owner := by.Owner()
 	checked := make([]streamMessage, 0, len(messages))
 	for _, message := range messages {
 		c := streamMessage{message: message}
 		if m, ok := message.(protocol.Produced); ok {
 			var err error
-			c.schedule, err = p.scheduleOf(m.Job, owner)
+			if c.schedule, err = p.scheduleOf(m.Job, owner); err == nil {
+				err = by.CheckChosenID(m.Job.MessageID)
+			}
 			if err != nil {
 				out.Offer(invalidRefusal(wire.Malformed{Submission: new(m), Err: err}))
 				continue

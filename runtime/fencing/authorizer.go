@@ -28,16 +28,18 @@ func newAuthorizer(o Options, client AccessReviewer, saveWithin func(time.Durati
 func (a *authorizer) restore(saved []grant) {
 	for _, g := range saved {
 		if permission, ok := g.permission(); ok && !g.At.After(a.cache.clock.Now()) {
-			a.grants.confirmedAt[permission] = g.At
-			a.cache.results.Add(permission, reviewResult{at: g.At})
+			a.grants.confirmed[permission] = g
+			a.cache.results.Add(permission, reviewResult{who: identity{inApp: g.App}, at: g.At})
 		}
 	}
 }
 
-// authorize returns nil if who may use verb on the flow's jobs.
-func (a *authorizer) authorize(ctx context.Context, token, verb string, who identity) error {
+// authorize returns no error if who may use verb on the flow's jobs, and says whether who is part of the
+// flow's app. Both are one cached answer, so that a caller keeps its identity for as long as its permission
+// holds in an outage.
+func (a *authorizer) authorize(ctx context.Context, token, verb string, who identity) (inApp bool, _ error) {
 	permission := permissionDigest(verb, token)
-	_, err := a.cache.get(ctx, permission, a.recentGrant, func(ctx context.Context) (reviewResult, error) {
+	granted, err := a.cache.get(ctx, permission, a.recentGrant, func(ctx context.Context) (reviewResult, error) {
 		review, err := a.client.ReviewAccess(ctx, a.newReview(who, verb))
 		if err != nil {
 			return reviewResult{}, err
@@ -46,10 +48,14 @@ func (a *authorizer) authorize(ctx context.Context, token, verb string, who iden
 			a.grants.remove(permission)
 			return reviewResult{refusal: refuse(transport.LabelForbidden, retryLater, a.forbiddenText(who.user.Username, verb))}, nil
 		}
-		a.grants.confirm(permission, a.cache.clock.Now())
-		return reviewResult{}, nil
+		share, err := a.client.ReviewAccess(ctx, a.newReview(who, transport.VerbShare))
+		if err != nil {
+			return reviewResult{}, err
+		}
+		a.grants.confirm(permission, grant{At: a.cache.clock.Now(), App: share.Status.Allowed})
+		return reviewResult{who: identity{inApp: share.Status.Allowed}}, nil
 	})
-	return err
+	return granted.inApp, err
 }
 
 // recentGrant is the fallback in an outage: a permission holds for maxGrantAge, a refusal does not.

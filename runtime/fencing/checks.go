@@ -64,10 +64,11 @@ func (g *Guard) AuthenticateSubmitter(ctx context.Context, token, verb string) (
 	if verb == transport.VerbCreate && g.isSource(who) {
 		return transport.Submitter{Subject: who.user.Username}, nil
 	}
-	if err := g.authorizer.authorize(ctx, token, verb, who); err != nil {
+	inApp, err := g.authorizer.authorize(ctx, token, verb, who)
+	if err != nil {
 		return transport.Submitter{}, err
 	}
-	return transport.Submitter{Subject: who.user.Username}, nil
+	return transport.Submitter{Subject: who.user.Username, App: inApp}, nil
 }
 
 func (g *Guard) isSource(who identity) bool {

@@ -25,6 +25,8 @@ const (
 type grant struct {
 	Key string    `json:"key"`
 	At  time.Time `json:"at"`
+	// App is set if the holder is part of the flow's app.
+	App bool `json:"app,omitzero"`
 }
 
 func (g grant) permission() (digest, bool) {
@@ -39,25 +41,25 @@ func (g grant) permission() (digest, bool) {
 type grantStore struct {
 	saveWithin func(time.Duration)
 
-	mu          sync.Mutex
-	confirmedAt map[digest]time.Time
+	mu        sync.Mutex
+	confirmed map[digest]grant
 	// revoked holds the permissions of revoked tokens. An access review is about the user and not the
 	// token, so one that was in flight at the revocation still succeeds.
 	revoked *lru.Cache
 }
 
 func newGrantStore(saveWithin func(time.Duration)) *grantStore {
-	return &grantStore{saveWithin: saveWithin, confirmedAt: map[digest]time.Time{}, revoked: lru.New(cacheEntries)}
+	return &grantStore{saveWithin: saveWithin, confirmed: map[digest]grant{}, revoked: lru.New(cacheEntries)}
 }
 
 // confirm records a permission that the API server allowed, unless its token is revoked.
-func (s *grantStore) confirm(permission digest, at time.Time) {
+func (s *grantStore) confirm(permission digest, g grant) {
 	s.mu.Lock()
-	last, known := s.confirmedAt[permission]
+	last, known := s.confirmed[permission]
 	_, revoked := s.revoked.Get(permission)
-	changed := !revoked && (!known || at.Sub(last) >= grantUpdateInterval)
+	changed := !revoked && (!known || g.App != last.App || g.At.Sub(last.At) >= grantUpdateInterval)
 	if changed {
-		s.confirmedAt[permission] = at
+		s.confirmed[permission] = g
 	}
 	s.mu.Unlock()
 	if changed {
@@ -67,8 +69,8 @@ func (s *grantStore) confirm(permission digest, at time.Time) {
 
 func (s *grantStore) remove(permission digest) {
 	s.mu.Lock()
-	_, known := s.confirmedAt[permission]
-	delete(s.confirmedAt, permission)
+	_, known := s.confirmed[permission]
+	delete(s.confirmed, permission)
 	s.mu.Unlock()
 	if known {
 		s.saveWithin(saveRemovalWithin)
@@ -95,18 +97,18 @@ func (s *grantStore) reinstateToken(token string) {
 func (s *grantStore) pruneAndList(now time.Time) (grants []grant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for permission, at := range s.confirmedAt {
-		if now.Sub(at) >= maxGrantAge {
-			delete(s.confirmedAt, permission)
+	for permission, g := range s.confirmed {
+		if now.Sub(g.At) >= maxGrantAge {
+			delete(s.confirmed, permission)
 			continue
 		}
-		grants = append(grants, grant{Key: hex.EncodeToString(permission[:]), At: at.UTC().Truncate(time.Second)})
+		grants = append(grants, grant{Key: hex.EncodeToString(permission[:]), At: g.At.UTC().Truncate(time.Second), App: g.App})
 	}
 	slices.SortFunc(grants, func(a, b grant) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Key, b.Key)) })
 	keep := min(len(grants), maxGrants)
 	for _, excess := range grants[keep:] {
 		if permission, ok := excess.permission(); ok {
-			delete(s.confirmedAt, permission)
+			delete(s.confirmed, permission)
 		}
 	}
 	return grants[:keep]

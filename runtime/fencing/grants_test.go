@@ -18,12 +18,12 @@ func TestGrantsAreWrittenSeldomAndDroppedInTime(t *testing.T) {
 	g := newGrantStore(func(within time.Duration) { saves = append(saves, within) })
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for i := range 20 { // a submitter at work is confirmed every half a minute
-		g.confirm(hashOf(1), start.Add(time.Duration(i)*30*time.Second))
+		g.confirm(hashOf(1), grant{At: start.Add(time.Duration(i) * 30 * time.Second)})
 	}
 	if want := []time.Duration{saveChangeWithin, saveChangeWithin}; !cmp.Equal(saves, want) {
 		t.Errorf("ten minutes of confirmations schedule the saves %v, want %v", saves, want)
 	}
-	g.confirm(hashOf(2), start)
+	g.confirm(hashOf(2), grant{At: start})
 	g.remove(hashOf(2))
 	g.remove(hashOf(3)) // never given
 	if want := []time.Duration{saveChangeWithin, saveChangeWithin, saveChangeWithin, saveRemovalWithin}; !cmp.Equal(saves, want) {
@@ -32,8 +32,8 @@ func TestGrantsAreWrittenSeldomAndDroppedInTime(t *testing.T) {
 	if kept := g.pruneAndList(start.Add(maxGrantAge)); len(kept) != 1 || !kept[0].At.Equal(start.Add(5*time.Minute)) {
 		t.Errorf("kept %v, want what was confirmed at five minutes", kept)
 	}
-	if kept := g.pruneAndList(start.Add(maxGrantAge + 5*time.Minute)); len(kept) != 0 || len(g.confirmedAt) != 0 {
-		t.Errorf("kept %v and %d in memory after their hour", kept, len(g.confirmedAt))
+	if kept := g.pruneAndList(start.Add(maxGrantAge + 5*time.Minute)); len(kept) != 0 || len(g.confirmed) != 0 {
+		t.Errorf("kept %v and %d in memory after their hour", kept, len(g.confirmed))
 	}
 }
 
@@ -41,16 +41,16 @@ func TestTheNewestGrantsAreKept(t *testing.T) {
 	g := newGrantStore(func(time.Duration) {})
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for i := range maxGrants + 10 {
-		g.confirm(hashOf(i), start.Add(time.Duration(i)*time.Second))
+		g.confirm(hashOf(i), grant{At: start.Add(time.Duration(i) * time.Second)})
 	}
 	kept := g.pruneAndList(start.Add(maxGrants * time.Second))
-	if len(kept) != maxGrants || len(g.confirmedAt) != maxGrants {
-		t.Fatalf("kept %d, and %d in memory, want %d", len(kept), len(g.confirmedAt), maxGrants)
+	if len(kept) != maxGrants || len(g.confirmed) != maxGrants {
+		t.Fatalf("kept %d, and %d in memory, want %d", len(kept), len(g.confirmed), maxGrants)
 	}
 	if first, _ := kept[0].permission(); first != hashOf(maxGrants+9) {
 		t.Error("the newest is not the first")
 	}
-	if _, there := g.confirmedAt[hashOf(9)]; there {
+	if _, there := g.confirmed[hashOf(9)]; there {
 		t.Error("the tenth oldest is still there")
 	}
 	if !cmp.Equal(kept, g.pruneAndList(start.Add(maxGrants*time.Second))) {
@@ -63,10 +63,10 @@ func TestARevokedTokenKeepsNoGrant(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for _, verb := range transport.Verbs() {
 		g := newGrantStore(func(time.Duration) {})
-		g.confirm(permissionDigest(verb, "yes first"), now)
+		g.confirm(permissionDigest(verb, "yes first"), grant{At: now})
 		g.revokeToken("yes first")
 		g.revokeToken("yes last")
-		g.confirm(permissionDigest(verb, "yes last"), now)
+		g.confirm(permissionDigest(verb, "yes last"), grant{At: now})
 		if kept := g.pruneAndList(now); len(kept) != 0 {
 			t.Errorf("%s: kept %v", verb, kept)
 		}
@@ -76,9 +76,9 @@ func TestARevokedTokenKeepsNoGrant(t *testing.T) {
 func TestAWithdrawnGrantCanBeGivenAgain(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	g := newGrantStore(func(time.Duration) {})
-	g.confirm(hashOf(1), now)
+	g.confirm(hashOf(1), grant{At: now})
 	g.remove(hashOf(1))
-	g.confirm(hashOf(1), now)
+	g.confirm(hashOf(1), grant{At: now})
 	if kept := g.pruneAndList(now); len(kept) != 1 {
 		t.Errorf("kept %v, want the one", kept)
 	}

@@ -395,8 +395,8 @@ func TestSubmittersNeedThePermission(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if tokens, access := c.reviews.Load(), c.access.Load(); tokens != 1 || access != 2 {
-		t.Errorf("%d token reviews and %d access reviews, want 1 and 2", tokens, access)
+	if tokens, access := c.reviews.Load(), c.access.Load(); tokens != 1 || access != 3 { // create with share, and delete
+		t.Errorf("%d token reviews and %d access reviews, want 1 and 3", tokens, access)
 	}
 	c.fail(http.StatusServiceUnavailable)
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)

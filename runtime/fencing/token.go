@@ -28,6 +28,8 @@ type identity struct {
 	user                      authenticationv1.UserInfo
 	namespace, serviceAccount string // empty unless the user is a ServiceAccount
 	podName, podUID           string // empty unless the token is bound to a pod
+	// inApp is set only in the result of an access review.
+	inApp bool
 }
 
 func (i identity) isPodIn(namespace string) bool { return i.namespace == namespace && i.podUID != "" }

@@ -48,8 +48,11 @@ func TestWhatATokenCountsForInAnOutage(t *testing.T) {
 				reviews := &tokenReviews{audience: "ours", client: api, cache: access.cache, grants: access.grants}
 				maySubmit := func() bool {
 					clock.Step(time.Minute)
-					err := reviews.confirm(t.Context(), "token", tokenDigest("token"))
-					return err == nil && access.authorize(t.Context(), "token", "create", identity{}) == nil
+					if reviews.confirm(t.Context(), "token", tokenDigest("token")) != nil {
+						return false
+					}
+					_, err := access.authorize(t.Context(), "token", "create", identity{})
+					return err == nil
 				}
 				for _, api.objection = range c.objections {
 					if got := maySubmit(); got != (api.objection == "") {

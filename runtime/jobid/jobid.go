@@ -10,12 +10,22 @@ import (
 // Separator cannot be part of a URI, so that no source contains it after escaping.
 const Separator = "|"
 
-// hashedScope is the scope part of a hashed id. No transport.Submitter has it as its Owner.
+// hashedScope is the scope part of a hashed id. No transport.Submitter has it as its Account.
 const hashedScope = "sha256"
 
 // Join returns the id of a CloudEvent, which is unique by source and id. It may be too long for a job.
 func Join(source, id string) string {
 	return strings.ReplaceAll(source, Separator, "%7C") + Separator + id
+}
+
+// Scope returns the owner in an id of the form |owner|key.
+func Scope(id string) (owner string, scoped bool) {
+	rest, found := strings.CutPrefix(id, Separator)
+	if !found {
+		return "", false
+	}
+	owner, _, scoped = strings.Cut(rest, Separator)
+	return owner, scoped
 }
 
 // Hash returns what takes the place of an id that is too long.

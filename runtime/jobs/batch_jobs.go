@@ -276,7 +276,7 @@ func (s Service) addResult(outcome *jobjson.BatchResult, job queue.JobInfo, resu
 		outcome.Error = noResult(job).Error()
 	case result.StoreSeq != job.StoreSeq:
 		outcome.Error = "the job succeeded, but a later job with its id has ended its record"
-	case !s.Caller.owns(result.Submitter) && mayReadAll() != nil:
+	case !s.Caller.Owns(result.Submitter) && mayReadAll() != nil:
 		refusal := transport.AsRefusal(mayReadAll())
 		if refusal.Label != transport.LabelForbidden {
 			return refusal

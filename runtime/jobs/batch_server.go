@@ -68,9 +68,13 @@ func (s *Server) FanOut(ctx context.Context, r *pb.FanOutRequest) (*pb.BatchStat
 }
 
 // submitAll stores and acknowledges jobs, and returns the first refusal.
-func (s Service) submitAll(ctx context.Context, r Request, jobs ...*pb.FanOutJob) (err error) {
+func (s Service) submitAll(ctx context.Context, r Request, jobs ...*pb.FanOutJob) error {
+	owner, err := s.BatchOwner(ctx, r.Name)
+	if err != nil {
+		return err
+	}
 	entries := make([]Entry, len(jobs))
-	scope := batches.Separator + batches.ID(s.Caller.Owner(), r.Name) + batches.Separator
+	scope := batches.Separator + batches.ID(owner, r.Name) + batches.Separator
 	for i, job := range jobs {
 		entries[i].Job = protocol.Job{MessageID: scope + job.GetMessageId(), Headers: job.GetHeaders(), Payload: job.GetPayload()}
 		entries[i].Err = entries[i].Job.Validate(0)

@@ -53,16 +53,44 @@ func (s Service) CheckBatch(ctx context.Context, name string) error {
 	return s.checkBatches(ctx)
 }
 
+// BatchOwner returns the owner of the caller's batch with a name, which can be empty. An account that has
+// joined the app continues a batch from before, because a second one would run its jobs again.
+func (s Service) BatchOwner(ctx context.Context, name string) (string, error) {
+	if !s.Caller.App || name == "" {
+		return s.Caller.Owner(), nil
+	}
+	earlier, err := s.Producer.Batches().Get(ctx, batches.ID(s.Caller.Account(), name))
+	if earlier != nil {
+		return s.Caller.Account(), nil
+	}
+	return s.Caller.Owner(), batchError(err)
+}
+
 // AddToBatch makes stored jobs members of the caller's batch, whose name has passed CheckBatch.
 func (s Service) AddToBatch(ctx context.Context, name string, jobs []batches.Job) error {
 	if len(jobs) == 0 {
 		return nil
 	}
-	err := s.Producer.Batches().Add(ctx, s.Caller.Owner(), name, jobs)
+	owner, err := s.BatchOwner(ctx, name)
+	if err != nil {
+		return err
+	}
+	s.markOwn(jobs)
+	err = s.Producer.Batches().Add(ctx, owner, name, jobs)
 	if errors.Is(err, batches.ErrSealed) {
 		return joinError(name, err)
 	}
 	return batchError(err)
+}
+
+// markOwn lets the jobs of the app and of the caller's account join the batches of both.
+func (s Service) markOwn(jobs []batches.Job) {
+	if s.Caller.App {
+		owners := []string{s.Caller.Owner(), s.Caller.Account()}
+		for i := range jobs {
+			jobs[i].OwnAs = owners
+		}
+	}
 }
 
 // announce must precede the caller's submissions that name a batch or replace a job. It fails like a
@@ -145,14 +173,17 @@ func (s Service) CloseBatch(ctx context.Context, name string, create bool) (jobj
 func (s Service) batchID(ctx context.Context, verb, name string) (string, error) {
 	owner, bare, isID := strings.Cut(name, batches.Separator)
 	if !isID {
-		owner = s.Caller.Owner()
 		bare = name
 	}
 	if err := s.CheckBatch(ctx, bare); err != nil {
 		return "", err
 	}
+	if !isID {
+		owner, err := s.BatchOwner(ctx, name)
+		return batches.ID(owner, name), err
+	}
 	id := batches.ID(owner, bare)
-	if id == batches.ID(s.Caller.Owner(), bare) {
+	if id == batches.ID(s.Caller.Owner(), bare) || id == batches.ID(s.Caller.Account(), bare) {
 		return id, nil
 	}
 	return id, errors.Join(protocol.CheckID("the id of a batch", id), s.Caller.check(ctx, verb))

@@ -81,7 +81,13 @@ func (c Caller) check(ctx context.Context, verb string) error {
 	return nil
 }
 
-func (c Caller) owns(submitter string) bool { return submitter != "" && submitter == c.Owner() }
+// CheckFlowScope refuses the ids of the flow's app to a caller that may not list the flow's jobs.
+func (c Caller) CheckFlowScope(ctx context.Context) error {
+	if c.App {
+		return nil
+	}
+	return c.check(ctx, transport.VerbBrowse)
+}
 
 // audit returns the text of an audit line: who decided, and why.
 func (c Caller) audit(reason string) string {

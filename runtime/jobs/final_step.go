@@ -40,7 +40,7 @@ func (s Service) submitFinalStep(ctx context.Context, r Request, e *Entry) {
 func (s Service) replaceFinalStep(ctx context.Context, r Request, e *Entry) {
 	id, entries := strings.TrimPrefix(e.Job.MessageID, waits.FinalStepPrefix), []*Entry{e}
 	e.becomeFinalStep(id)
-	s.plan(ctx, r.OnlySequence, entries)
+	s.plan(ctx, r, entries)
 	if e.Err != nil || e.Plan.Answer != nil {
 		s.store(ctx, &r, entries)
 		return

@@ -53,11 +53,9 @@ func AsApp(subject string) Identify {
 	}
 }
 
-// AsAdministrator takes every caller for subject, with every verb.
-func AsAdministrator(subject string) Identify {
-	return func(context.Context, string) (transport.Submitter, error) {
-		return transport.Submitter{Subject: subject}, nil
-	}
+// AsAdministrator takes every caller for who, with every verb.
+func AsAdministrator(who transport.Submitter) Identify {
+	return func(context.Context, string) (transport.Submitter, error) { return who, nil }
 }
 
 // services are those that Server implements.

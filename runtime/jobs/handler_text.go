@@ -52,7 +52,7 @@ func (t jobText) hide() {
 // hideText hides each text that the caller may not read. It returns a *transport.Refusal if it has hidden
 // one only because a review failed. An owner's text needs no review, if its submitter is given.
 func (s Service) hideText(ctx context.Context, texts ...jobText) (undecided error) {
-	texts = slices.DeleteFunc(texts, func(t jobText) bool { return s.Caller.owns(t.submitter) || t.isPublic() })
+	texts = slices.DeleteFunc(texts, func(t jobText) bool { return s.Caller.Owns(t.submitter) || t.isPublic() })
 	reviewing, cancel := context.WithTimeout(ctx, textReviewTimeout)
 	defer cancel()
 	has := func(verb string) bool {
@@ -76,7 +76,7 @@ func (s Service) hideText(ctx context.Context, texts ...jobText) (undecided erro
 				texts[n].submitter = s.submitterOf(ctx, texts[n].job)
 			}
 		})
-		texts = slices.DeleteFunc(texts, func(t jobText) bool { return s.Caller.owns(t.submitter) })
+		texts = slices.DeleteFunc(texts, func(t jobText) bool { return s.Caller.Owns(t.submitter) })
 	}
 	if len(texts) == 0 {
 		return nil

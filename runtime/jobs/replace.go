@@ -63,10 +63,13 @@ func (p ReplacementPlan) notReplaced() (reason, state string) {
 }
 
 // plan gives each entry its plan, or the reason why it may not replace another.
-func (s Service) plan(ctx context.Context, onlySequence int64, entries []*Entry) {
+func (s Service) plan(ctx context.Context, r Request, entries []*Entry) {
 	concurrently(len(entries), func(n int) {
 		if e := entries[n]; e.Err == nil {
-			e.Plan, e.Err = s.PlanReplacement(ctx, e.Job, onlySequence)
+			e.Plan, e.Err = s.PlanReplacement(ctx, e.Job, r.OnlySequence)
+			if isAbsent := e.Plan.found == 0 && e.Plan.Answer == nil; isAbsent {
+				e.Err = cmp.Or(e.Err, r.ifAbsent)
+			}
 			e.Plan.made = e.Err == nil
 		}
 	})
@@ -224,7 +227,7 @@ func changesNothing(job protocol.Job, old queue.JobInfo) bool {
 
 // mayReplace lets the owner replace a job, and anyone else who could remove it.
 func (s Service) mayReplace(ctx context.Context, old Record) error {
-	if s.Caller.owns(old.Submitter) {
+	if s.Caller.Owns(old.Submitter) {
 		return nil
 	}
 	verb := transport.VerbCancel
@@ -240,10 +243,11 @@ func (s Service) mayReplace(ctx context.Context, old Record) error {
 	return err
 }
 
-// Replace submits one job in the place of an earlier one with its id, and acknowledges it.
-func (s Service) Replace(ctx context.Context, job protocol.Job) (protocol.Stored, error) {
+// Replace submits one job in the place of an earlier one with its id, and acknowledges it. If there is
+// none to replace, it stores the job, or else returns ifAbsent if that is set.
+func (s Service) Replace(ctx context.Context, job protocol.Job, ifAbsent error) (protocol.Stored, error) {
 	entries := []Entry{{Job: job, Err: job.Validate(0)}}
-	s.Submit(ctx, Request{Replace: true, MustAcknowledge: true}, entries)
+	s.Submit(ctx, Request{Replace: true, MustAcknowledge: true, ifAbsent: ifAbsent}, entries)
 	e := &entries[0]
 	e.Acknowledge()
 	if errors.Is(e.Err, ErrNotJoined) { // the caller has named no batch, and the tracker tries again by itself

@@ -112,12 +112,12 @@ func TestOnlyAReplacementThatUnblocksAKeyPassesAFullBacklog(t *testing.T) {
 				finishLoad()
 				earlier := make(chan error)
 				go func() {
-					_, err := s.Replace(t.Context(), keyedJob("earlier", "", "x"))
+					_, err := s.Replace(t.Context(), keyedJob("earlier", "", "x"), nil)
 					earlier <- err
 				}()
 				synctest.Wait()
-				_, err := s.Replace(t.Context(), c.job)
-				_, later := s.Replace(t.Context(), keyedJob("later", "", "x"))
+				_, err := s.Replace(t.Context(), c.job, nil)
+				_, later := s.Replace(t.Context(), keyedJob("later", "", "x"), nil)
 				if diff := cmp.Diff([]bool{false, c.stored, false}, []bool{<-earlier == nil, err == nil, later == nil}); diff != "" {
 					t.Errorf("stored of an earlier job, the replacement (%v) and a later job (-want +got)\n%s", err, diff)
 				}

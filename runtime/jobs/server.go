@@ -53,6 +53,14 @@ func (s *Server) admit(ctx context.Context, rights Rights) (Service, error) {
 	return Service{Producer: producer, Caller: caller, Log: s.Log}, err
 }
 
+// checkChosenID refuses an id of another owner, unless the caller is the producer's own program.
+func (s *Server) checkChosenID(service Service, id string) error {
+	if s.InProcess {
+		return nil
+	}
+	return service.Caller.CheckChosenID(id)
+}
+
 // GetCapabilities implements pb.JobsServer.
 func (s *Server) GetCapabilities(ctx context.Context, _ *pb.GetCapabilitiesRequest) (*pb.GetCapabilitiesResponse, error) {
 	service, err := s.admit(ctx, ToGetCapabilities)
@@ -186,7 +194,8 @@ func (s *Server) ReplaceJob(ctx context.Context, r *pb.ReplaceJobRequest) (*pb.R
 	if err != nil {
 		return nil, err
 	}
-	stored, err := service.Replace(ctx, protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()})
+	job := protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()}
+	stored, err := service.Replace(ctx, job, s.checkChosenID(service, job.MessageID))
 	return &pb.ReplaceJobResponse{Sequence: stored.StoreSeq, Verdict: pb.StoreVerdict(stored.Verdict)}, err
 }
 

@@ -202,7 +202,7 @@ func (s Service) find(ctx context.Context, verb string, ids []string) (Record, e
 			// The next id may name the job.
 		case err != nil:
 			return Record{}, err
-		case s.Caller.owns(job.Submitter) || s.Caller.check(ctx, verb) == nil:
+		case s.Caller.Owns(job.Submitter) || s.Caller.check(ctx, verb) == nil:
 			return job, nil
 		default:
 			foreign = append(foreign, job)

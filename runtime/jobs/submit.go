@@ -29,6 +29,9 @@ type Request struct {
 	OnlySequence int64
 	// FinalStep makes a single job wait for the batch of Submission instead of joining it.
 	FinalStep bool
+
+	// ifAbsent, unless nil, refuses a replacement that finds no job.
+	ifAbsent error
 }
 
 // Entry is one job of a submission, and what became of it.
@@ -72,11 +75,16 @@ func (e *Entry) member() batches.Job {
 // Submit stores jobs, and returns when they are durable and in their batches. It answers in the
 // entries, which the caller must acknowledge.
 func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
-	r.Owner = s.Caller.Owner()
+	var ownerUnknown error
+	r.Owner, ownerUnknown = s.BatchOwner(ctx, r.Name)
 	all := make([]*Entry, len(entries))
 	for n := range entries {
 		all[n] = &entries[n]
+		all[n].Err = cmp.Or(all[n].Err, ownerUnknown)
 		all[n].digest = endpoint.Digest(entries[n].Job)
+	}
+	if ownerUnknown != nil {
+		return
 	}
 	alone := len(all) == 1 && r.Name == "" && !r.Replace
 	if alone && protocol.UniqueOf(all[0].Job.Headers) != "" {
@@ -96,7 +104,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 		return
 	}
 	if r.Replace {
-		s.plan(ctx, r.OnlySequence, all)
+		s.plan(ctx, r, all)
 	}
 	intent, err := s.announce(ctx, r.Submission, all)
 	if err != nil {
@@ -112,7 +120,7 @@ func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 	if r.Replace {
 		s.replan(ctx, r, all)
 	}
-	join(ctx, intent, all)
+	s.join(ctx, intent, all)
 }
 
 // store carries out the plans of the entries, and checks whether refused jobs are already stored.
@@ -216,7 +224,7 @@ func (s Service) replan(ctx context.Context, r Request, entries []*Entry) {
 			}
 			return
 		}
-		s.plan(ctx, r.OnlySequence, again)
+		s.plan(ctx, r, again)
 		s.store(ctx, &r, again)
 	}
 }
@@ -236,7 +244,7 @@ func (s Service) refuseUnannounced(ctx context.Context, r Request, entries []*En
 }
 
 // join ends an intent with the jobs that are stored.
-func join(ctx context.Context, intent *batches.Intent, entries []*Entry) {
+func (s Service) join(ctx context.Context, intent *batches.Intent, entries []*Entry) {
 	var members []batches.Job
 	undecided := false
 	for _, e := range entries {
@@ -246,6 +254,7 @@ func join(ctx context.Context, intent *batches.Intent, entries []*Entry) {
 			undecided = true
 		}
 	}
+	s.markOwn(members)
 	if err := intent.Finish(ctx, members, undecided); err != nil {
 		err = fmt.Errorf("%w: %w", ErrNotJoined, err)
 		for _, e := range entries {

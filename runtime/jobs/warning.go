@@ -105,7 +105,7 @@ func neighbours(ctx context.Context, producer *endpoint.Producer, seq int64) (re
 // mayKnowJobsOf reports whether the caller may learn which jobs an account has. The verb get only
 // shows a job whose id the caller knows.
 func (s Service) mayKnowJobsOf(ctx context.Context, submitter string) bool {
-	return s.Caller.owns(submitter) || s.Caller.check(ctx, transport.VerbBrowse) == nil
+	return s.Caller.Owns(submitter) || s.Caller.check(ctx, transport.VerbBrowse) == nil
 }
 
 // failuresInARow returns the failures at the end of an unfinished job's history.

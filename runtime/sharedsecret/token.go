@@ -67,10 +67,10 @@ func (a *Authenticator) AuthenticateWorker(_ context.Context, token string) (pro
 	return protocol.WorkerIdentity{PodUID: name, PodName: name}, err
 }
 
-// AuthenticateSubmitter allows every verb: the holder of the secret may do everything.
+// AuthenticateSubmitter allows every verb: the holder of the secret may do everything, and is part of the app.
 func (a *Authenticator) AuthenticateSubmitter(_ context.Context, token, _ string) (transport.Submitter, error) {
 	name, err := a.name(token)
-	return transport.Submitter{Subject: name}, err
+	return transport.Submitter{Subject: name, App: true}, err
 }
 
 // name checks the secret by its hash, in a time that depends on neither.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -38,17 +39,46 @@ type Submitter struct {
 	// Member means that the caller is another producer replica of the flow. It may name the
 	// Neighbour whose request it relays.
 	Member bool
+	// App means that the caller is part of the flow's app, whose accounts share ids, batches and jobs.
+	App bool
+}
+
+// AppOwner is the Owner of the flow's app.
+const AppOwner = "%app"
+
+// Owner returns the name under which the submitter stores new jobs and batches.
+func (s Submitter) Owner() string {
+	if s.App {
+		return AppOwner
+	}
+	return s.Account()
+}
+
+// Owns reports whether the jobs and batches of an owner are the submitter's. An account that has joined
+// the app keeps those from before.
+func (s Submitter) Owns(owner string) bool {
+	return owner != "" && (s.App && owner == AppOwner || owner == s.Account())
+}
+
+// CheckChosenID refuses an id in the form that the flow gives to the jobs of another owner. Otherwise one
+// tenant could occupy another's id.
+func (s Submitter) CheckChosenID(id string) error {
+	if scope, scoped := jobid.Scope(id); scoped && !s.Owns(scope) {
+		return fmt.Errorf("%w: an id that begins with %q is not the caller's to choose; if you make an id from another job's, put your own text first",
+			protocol.ErrInvalid, jobid.Separator+scope+jobid.Separator)
+	}
+	return nil
 }
 
 // maxOwnerBytes is the longest name of a submitter that a queue stores.
 const maxOwnerBytes = 4096
 
-// Owner returns the name under which the submitter owns jobs and idempotency keys. Different callers
-// have different names, and none contains "|".
+// Account returns the name of the submitter by itself. Different callers have different names, and none
+// contains "|".
 //
 // A percent sign that starts no escape cannot come from a user name. So a caller without a token
 // never shares a name with the holder of one, not even of the same ServiceAccount.
-func (s Submitter) Owner() string {
+func (s Submitter) Account() string {
 	name := subjectEscape.Replace(s.Subject)
 	switch {
 	case s.Neighbour:

@@ -17,9 +17,12 @@ const (
 	VerbCancel      = "cancel"
 	VerbRun         = "run"   // start a scheduled job now
 	VerbErase       = "erase" // the input, logs and result of a finished job
+
+	// VerbShare admits to no operation. It makes an account part of the flow's app; see Submitter.App.
+	VerbShare = "share"
 )
 
-// Verbs returns all verbs.
+// Verbs returns all verbs that admit to an operation.
 func Verbs() []string {
 	return []string{
 		VerbCreate, VerbGet, VerbList, VerbUpdate, VerbDelete, VerbRead, VerbExport, VerbImport,

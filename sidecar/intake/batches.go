@@ -29,7 +29,11 @@ func (i *Intake) getBatch(w http.ResponseWriter, r *http.Request, s jobs.Service
 		return err
 	}
 	if own {
-		name = batches.ID(s.Caller.Owner(), name)
+		owner, err := s.BatchOwner(r.Context(), name)
+		if err != nil {
+			return err
+		}
+		name = batches.ID(owner, name)
 	}
 	describe := s.Batch
 	if r.URL.Query().Get("include") == "results" {

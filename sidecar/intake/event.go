@@ -60,6 +60,7 @@ type decoded struct {
 	job  protocol.Job
 	err  error
 	file string // see takeFileName
+	key  string // the Idempotency-Key of a plain body
 }
 
 // takeFileName moves the file's name out of a job, so that its digest is the same without one.
@@ -94,7 +95,7 @@ func decodePlain(header http.Header, scope string, body []byte) decoded {
 			"or a CloudEvent with the header %s or with Content-Type %s, %s or %s", headerKey, headerSpec, typeEvent, typeEventBatch, typeLines)}
 	}
 	job := protocol.Job{MessageID: keyID(scope, key), Headers: plainHeaders(header), Payload: bytes.Clone(body)}
-	return decoded{job: job, err: job.Validate(0)}
+	return decoded{job: job, err: job.Validate(0), key: key}
 }
 
 // plainHeaders returns the headers that are stored with a plain body.

@@ -67,7 +67,7 @@ func (i *Intake) lookUp(w http.ResponseWriter, r *http.Request, s jobs.Service) 
 	job, err := s.LookUp(r.Context(), wait, ids...)
 	if errors.Is(err, endpoint.ErrNotFound) {
 		return kindNotFound.because(kindNotFound.Help +
-			" An Idempotency-Key is found only by the account that submitted it, and the id of a CloudEvent only with ?source=.")
+			" An Idempotency-Key is found only by the app or the account that submitted it, and the id of a CloudEvent only with ?source=.")
 	} else if err != nil {
 		return err
 	}

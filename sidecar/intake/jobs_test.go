@@ -26,13 +26,18 @@ var users = roles{
 	"keeper": {"create", "get", "list", "update", "delete", "read", "export", "import"},
 	"reader": {"read-result"}, "canceller": {"cancel"},
 	"admin": transport.Verbs(), "pod": transport.Verbs(),
+	"shop": {"create", "get", "browse", "share"}, "tasks": {"create", "get", "browse", "share"}, "person": {"create", "get", "browse"},
+	"shop-before": {"create", "get"},
 }
 
 func (r roles) AuthenticateSubmitter(_ context.Context, user, verb string) (transport.Submitter, error) {
 	if !slices.Contains(r[user], verb) {
 		return transport.Submitter{}, &transport.Refusal{Label: transport.LabelForbidden, Reason: user + " may not " + verb}
 	}
-	return transport.Submitter{Subject: user, Member: user == "pod" && (verb == "create" || verb == "get")}, nil
+	// The token "shop-before" is that of shop before it joined the app.
+	return transport.Submitter{
+		Subject: strings.TrimSuffix(user, "-before"), App: slices.Contains(r[user], "share"), Member: user == "pod" && (verb == "create" || verb == "get"),
+	}, nil
 }
 
 // newJobWorld keeps results of up to 10 bytes. A job's payload tells its handler what to do.

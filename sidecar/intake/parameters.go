@@ -8,9 +8,11 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/textenc"
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -111,7 +113,7 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 	case query.Has("by") && (query.Get("by") != "key" || query.Has("source")):
 		return nil, malformed(`the parameter by can only be "key", and excludes the parameter source`)
 	case query.Has("by"):
-		return []string{keyID(by.Owner(), name)}, nil
+		return ownIDs(by, name), nil
 	case query.Has("source"):
 		source, ok := reference(query.Get("source"))
 		if !ok {
@@ -119,7 +121,16 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 		}
 		return []string{eventID(source, name)}, nil
 	}
-	return []string{hashIfLong(name), keyID(by.Owner(), name)}, nil
+	// A plain id of the app must not hide a tenant's own job, and no key may hide a full id.
+	ids := ownIDs(by, name)
+	switch full := hashIfLong(name); {
+	case strings.Contains(name, jobid.Separator):
+		return append([]string{full}, slices.DeleteFunc(ids, func(id string) bool { return id == full })...), nil
+	case by.App:
+		return ids, nil
+	default:
+		return append(ids, full), nil
+	}
 }
 
 // deadLetterFilterOf reads the filter of a query. explicit is true if the query has a filter or

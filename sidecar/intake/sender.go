@@ -28,6 +28,8 @@ const (
 	headerResume = "Workpulling-Resume"
 	// headerCancellations has the batch's count of cancellations when the submitter began.
 	headerCancellations = "Workpulling-Cancellations"
+	// headerScope with the value flow makes the jobs' keys, or the ids of their events, ids of the flow's app.
+	headerScope = "Workpulling-Scope"
 	// extensionFile has the name of the file that a job was made of.
 	extensionFile = protocol.HeaderCloudEvent + reservedPrefix + "file"
 )
@@ -41,6 +43,8 @@ type sender struct {
 	// compareOnly is set if nothing is to be stored.
 	compareOnly bool
 	unique      bool
+	// flowScope is set by headerScope.
+	flowScope bool
 	// replacedID is the id in headerReplaceJob.
 	replacedID string
 	caller     jobs.Caller
@@ -60,6 +64,9 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 	}
 	if err == nil {
 		err = from.readFinalStep(r.Header)
+	}
+	if err == nil {
+		err = from.readScope(r)
 	}
 	names := slices.Concat(r.Header.Values(headerBatch), r.Header.Values(headerAfter))
 	if err != nil || !from.Replace && !from.compareOnly && !from.unique && len(names) == 0 {
@@ -96,6 +103,18 @@ func (from *sender) readReplacedJob(header http.Header) error {
 	from.OnlySequence = sequence
 	from.replacedID = percentDecode(id)
 	return nil
+}
+
+func (from *sender) readScope(r *http.Request) error {
+	values := r.Header.Values(headerScope)
+	if len(values) == 0 {
+		return nil
+	}
+	if !slices.Equal(values, []string{"flow"}) {
+		return malformed("the header %s can only be flow", headerScope)
+	}
+	from.flowScope = true
+	return from.caller.CheckFlowScope(r.Context())
 }
 
 func (from *sender) readUnique(header http.Header) error {

@@ -251,6 +251,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 			s.reader = newReader(s.header)
 		}
 	}
+	s.intake.useAppIDs(ctx, s.from, jobs)
 	spans := s.intake.startSpans(ctx, s.header, jobs)
 	answers := s.intake.store(ctx, s.from, jobs)
 	for next := 0; ; {

@@ -70,16 +70,19 @@ func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind strin
 		return nil, err
 	}
 	defer release()
-	jobs, err := decodeJobs(r.Header, kind, from.caller.Owner(), body)
+	jobs, err := decodeJobs(r.Header, kind, from.caller.Account(), body)
 	if err != nil {
 		return nil, err
 	}
-	if from.replacedID != "" {
-		jobs[0] = jobs[0].withID(from.replacedID)
-	} else if from.FinalStep {
-		jobs[0] = jobs[0].withID(waits.FinalStepPrefix + batches.ID(from.caller.Owner(), from.Name))
-	}
 	extendDeadline(w, wait+i.options.StoreTimeout)
+	switch {
+	case from.replacedID != "":
+		jobs[0] = jobs[0].withID(from.replacedID)
+	case from.FinalStep:
+		jobs[0] = jobs[0].withID(waits.FinalStepPrefix + batches.ID(from.caller.Owner(), from.Name))
+	default:
+		i.useAppIDs(r.Context(), from, jobs)
+	}
 	spans := i.startSpans(r.Context(), r.Header, jobs)
 	answers := i.store(r.Context(), from, jobs)
 	for n := range spans {

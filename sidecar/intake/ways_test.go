@@ -23,6 +23,7 @@ import (
 	jobservice "github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -52,7 +53,7 @@ func overHTTP(contentType, format string) func(*testing.T, *world) wayIn {
 
 // overGRPC submits as a Go client does: on a stream, and replacements by a call.
 func overGRPC(t *testing.T, w *world) wayIn {
-	server := &jobservice.Server{Producer: func() *endpoint.Producer { return w.producer }, Access: jobservice.AsAdministrator("alice")}
+	server := &jobservice.Server{Producer: func() *endpoint.Producer { return w.producer }, Access: jobservice.AsAdministrator(transport.Submitter{Subject: "alice"})}
 	_, root := serveGRPC(t, func(r grpc.ServiceRegistrar) {
 		w.producer.Register(r)
 		server.Register(r)
@@ -152,7 +153,7 @@ func TestReplaceInGoRefusesARepeatThatItCannotAcknowledge(t *testing.T) {
 	defer receipt.Acknowledge()
 	w.producer.SetIntake(delivery.SetIntake{Dispatch: true})
 	service := jobservice.Service{Producer: w.producer}
-	g.Expect(service.Replace(t.Context(), job)).Error().To(HaveField("Problem", jobservice.Suspended))
+	g.Expect(service.Replace(t.Context(), job, nil)).Error().To(HaveField("Problem", jobservice.Suspended))
 }
 
 func TestALineThatWaitsForCreditReplacesAJobThatChangesMeanwhile(t *testing.T) {

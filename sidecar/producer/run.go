@@ -190,9 +190,10 @@ func (s *sidecar) build(document runtimeconfig.Producer) error {
 	}
 	subject := ownSubject(s.APIDir, document.Namespace)
 	if s.ProducerSocket != "" {
-		local := &services{member: s.member, memory: s.memory, peer: s.ownPeer, subject: subject, access: jobs.AsApp(subject)}
+		local := &services{member: s.member, memory: s.memory, peer: s.ownPeer, caller: &transport.Submitter{Subject: subject}, access: jobs.AsApp(subject)}
 		if s.SocketAdministrator != "" {
-			local.subject, local.access = s.SocketAdministrator, jobs.AsAdministrator(s.SocketAdministrator)
+			local.caller = &transport.Submitter{Subject: s.SocketAdministrator, App: true}
+			local.access = jobs.AsAdministrator(*local.caller)
 		}
 		if s.appSocket, err = socket.Serve(s.ProducerSocket, wire.MaxMessageBytes, local.registerForApp); err != nil {
 			return err

@@ -29,9 +29,9 @@ type services struct {
 	// peer returns the connection settings for another member. On the socket they include this pod's
 	// token.
 	peer func(address string) transport.Peer
-	// subject is the user name of callers on the socket. It is empty over TLS, where callers present
+	// caller is whom the callers on the socket act as. It is nil over TLS, where callers present
 	// tokens.
-	subject string
+	caller *transport.Submitter
 	// access identifies the callers of the service Jobs.
 	access jobs.Identify
 }
@@ -54,8 +54,8 @@ func (s *services) registerForApp(server grpc.ServiceRegistrar) {
 
 // serviceOf returns p's gRPC service, without authentication on the socket.
 func (s *services) serviceOf(p *endpoint.Producer) protocolv1.WorkPullingServer {
-	if s.subject != "" {
-		return p.LocalService(s.subject)
+	if s.caller != nil {
+		return p.LocalService(*s.caller)
 	}
 	return p.Service()
 }

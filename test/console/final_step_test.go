@@ -21,7 +21,7 @@ func (r *run) fanOut(batch string, other job) string {
 	r.Expect(err).NotTo(HaveOccurred())
 	request.Header = http.Header{"Idempotency-Key": {"then"}, "Workpulling-After": {batch}, "Content-Type": {"text/plain"}}
 	r.Expect(send(r.intake, request)).Error().NotTo(HaveOccurred())
-	return "/flows/orders/job?id=" + url.QueryEscape("|then|local|"+batch)
+	return "/flows/orders/job?id=" + url.QueryEscape("|then|%app|"+batch)
 }
 
 func rejected(id string) job { return job{ID: id, Payload: []byte("reject no stock")} }
@@ -92,7 +92,7 @@ func TestHeldStepsAreListedReleasedAndCancelledTogether(t *testing.T) {
 	b.sees("#toasts", "Released 1 final step.")
 	b.awaits("document.querySelectorAll('#jobs tbody tr').length", Equal("3"))
 	b.click("#filter [name=prefix]")
-	b.press("|then|local|album-of-the-summer-holidays-0")
+	b.press("|then|%app|album-of-the-summer-holidays-0")
 	b.click("#cancel-matching")
 	b.sees("#consequence", "This includes 1 final step.")
 	b.confirm("Cancel 1 job of orders?")

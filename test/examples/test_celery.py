@@ -187,7 +187,7 @@ def test_three_attempts(example, shop):
         assert sum("retry: Retry in" in line for line in events()) == 2
         return
     until(lambda: "receipt-1" in shop.cli("dead-letters list shop --jobs"))
-    job = json.loads(shop.cli("jobs get shop '|local|receipt-1' -o json"))
+    job = json.loads(shop.cli("jobs get shop receipt-1 -o json"))
     assert (job["type"], job["attempts"]) == ("send_receipt", 3)
 
     (example.dir / "mail").unlink()

@@ -30,4 +30,18 @@ rules:
   - apiGroups: ["workpulling.dev"]
     resources: ["workpullingflows/jobs"]
     verbs: ["create", "get"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "workpulling.clusterName" . }}:admin
+  labels:
+    {{- include "workpulling.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  # An admin can create the Role of `workpulling connect` only while holding its verbs. Editors lack
+  # them, so that their accounts do not join a flow's app.
+  - apiGroups: ["workpulling.dev"]
+    resources: ["workpullingflows/jobs"]
+    verbs: ["browse", "share"]
 {{- end }}

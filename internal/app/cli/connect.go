@@ -29,6 +29,9 @@ func connectCommand() *cobra.Command {
 		Long: `Connect prints kubectl commands that grant an app the right to submit to one flow, and mount a token
 and the CA in its pods. It changes nothing itself: pipe the output to sh, or copy its YAML into your manifests.
 
+All that you connect to a flow form one app: they share ids and batches, and can list the flow, and read and
+cancel each other's jobs. With --separate, an account has its own ids and reaches only its own jobs.
+
 An app without a ServiceAccount gets one of its own, unless it would lose rights of the account default.`,
 		Example: `  workpulling connect orders --deployment web -n shop | sh
 
@@ -47,6 +50,7 @@ An app without a ServiceAccount gets one of its own, unless it would lose rights
 	flags.StringSliceVarP(&f.request.Containers, "container", "c", nil, "container that submits, if there are several; may be repeated")
 	flags.StringVar(&f.request.DefaultAccount, "default-account", "",
 		"for an app under the account default: replace gives it its own even if it loses rights, share lets all such pods submit")
+	flags.BoolVar(&f.request.Separate, "separate", false, "keep the app's ids and jobs apart from those of other accounts, as for a tenant")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		script, err := f.script(cmd, args[0])
 		if err != nil {

@@ -25,7 +25,7 @@ func jobsCommand() *cobra.Command {
 	target := &targetFlags{}
 	cmd := group(&cobra.Command{
 		Use: "jobs", Aliases: []string{"job"}, Short: "List, inspect, cancel, retry and erase jobs",
-		Long: `An ID is a job's id as "jobs list" prints it; quote it, because it contains a "|". For a job that you
+		Long: `An ID is a job's id as "jobs list" prints it; quote it if it contains a "|". For a job that you
 submitted yourself, the part after the last "|" is enough.`,
 	}, listJobsCommand(target), getJobCommand(target), payloadCommand(target),
 		advisingAdmin(resultCommand(target)), advisingAdmin(cancelCommand(target)), advisingAdmin(retryCommand(target)), eraseCommand(target))
@@ -315,7 +315,7 @@ func countJobs(cmd *cobra.Command, flow *client.Flow, filter client.JobFilter, c
 	line.clear()
 	lacksSource := filter.IDPrefix != "" && !strings.Contains(filter.IDPrefix, "|")
 	if err == nil && n.Jobs == 0 && lacksSource {
-		fmt.Fprintln(cmd.ErrOrStderr(), "--id-prefix must include the source, up to the | that `jobs list` shows in each id.")
+		fmt.Fprintln(cmd.ErrOrStderr(), "If `jobs list` shows a | in the ids, --id-prefix must include the source before it.")
 	}
 	return n, err
 }

@@ -9,6 +9,7 @@ import (
 	"mime"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +28,7 @@ type submitFlags struct {
 	lines, csv, wait, quiet    bool
 	replace, resume, noBatch   bool
 	batchID, source, outputDir string
-	eventType                  string
+	eventType, id              string
 
 	layoutFlags
 	notBefore, expires string
@@ -55,6 +56,7 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
   workpulling submit thumbnails photos/*.jpg --priority low --wait --output-dir small
   workpulling submit llm --lines batch.jsonl --batch-id may --id-field custom_id --payload-field body --wait -o json
   echo '{"to": "ana@example.com"}' | workpulling submit shop --type send --wait
+  echo '{"order": 17}' | workpulling submit shop --type charge --id charge-17
   echo hello | workpulling submit words --wait --data workpulling-data`,
 		Args: usageArgs(cobra.MinimumNArgs(1)),
 		RunE: f.target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
@@ -70,6 +72,9 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 			inputs, err := findInputs(args[1:])
 			if err != nil {
 				return err
+			}
+			if f.id != "" && len(inputs) > 1 {
+				return usagef("--id names one job, so it takes one file")
 			}
 			if f.csv && f.output.format == outputCSV && len(inputs) > 1 && hasStream(inputs) {
 				return usagef("-o csv needs the columns of all inputs first, and a pipe can be read only once; save it to a file, or submit it alone")
@@ -93,6 +98,7 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 	flags.BoolVar(&f.lines, "lines", false, "make a job of each line of text or JSON Lines")
 	flags.BoolVar(&f.csv, "csv", false, "make a job of each CSV row, as a JSON object of strings")
 	flags.StringVar(&f.batchID, "batch-id", "", "the batch's `name`, which starts the jobs' ids (default: the file's digest)")
+	flags.StringVar(&f.id, "id", "", "submit one job with this `id`, which the flow's app shares")
 	flags.BoolVar(&f.noBatch, "no-batch", false, "let the flow keep no record of the batch, which saves time and space")
 	flags.StringVar(&f.read.IDField, "id-field", "", "take each job's id from this `field` instead of the row's position")
 	flags.StringVar(&f.read.PayloadField, "payload-field", "", "submit this `field` of each JSON line instead of the line")
@@ -120,12 +126,14 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 // parse checks the flags, so that a mistake is reported once and not for each row.
 func (f *submitFlags) parse(cmd *cobra.Command) error {
 	given := cmd.Flags().Changed
-	for _, name := range []string{"batch-id", "id-field", "key", "key-field", "payload-field", "type", "source", "output-dir"} {
+	for _, name := range []string{"id", "batch-id", "id-field", "key", "key-field", "payload-field", "type", "source", "output-dir"} {
 		if given(name) && cmd.Flag(name).Value.String() == "" { // an unset variable in a script
 			return usagef("--%s is empty", name)
 		}
 	}
 	switch {
+	case given("id") && slices.ContainsFunc([]string{"lines", "csv", "batch-id", "source", "resume"}, given):
+		return usagef("--id names one job, so it excludes --lines, --csv, --batch-id, --source and --resume")
 	case f.lines && f.csv:
 		return usagef("--lines and --csv exclude each other")
 	case f.resume && f.noBatch:
@@ -145,6 +153,7 @@ func (f *submitFlags) parse(cmd *cobra.Command) error {
 	case !f.csv && (f.read.NoHeader || given("quotes")):
 		return usagef("--no-header and --quotes need --csv")
 	}
+	f.noBatch = f.noBatch || given("id")
 	f.read.Scalars = given("type") // the input of a task can be any JSON value
 	if given("content-type") {
 		if _, _, err := mime.ParseMediaType(f.read.ContentType); err != nil {
@@ -223,7 +232,7 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 		jobs = reader.checkedJobs(ctx, flow)
 	}
 	_, err = flow.Submit(ctx, jobs, client.SubmitOptions{
-		Source: f.source, Type: f.eventType, Batch: batch, Replace: f.replace, Resume: f.resume,
+		Source: f.source, AppIDs: f.id != "", Type: f.eventType, Batch: batch, Replace: f.replace, Resume: f.resume,
 		StopAtChange: f.checksPositions() && hasStream(inputs), OnWait: report.waiting,
 		OnStart: func(before client.Batch, resumes bool) {
 			report.started(before, resumes)

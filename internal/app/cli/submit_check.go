@@ -31,7 +31,7 @@ func (f *submitFlags) checksPositions() bool {
 
 // replacesByDigest reports whether only the inputs' content can name the jobs to replace.
 func (f *submitFlags) replacesByDigest() bool {
-	return f.replace && f.batchID == "" && f.read.IDField == ""
+	return f.replace && f.id == "" && f.batchID == "" && f.read.IDField == ""
 }
 
 func nothingToReplace(cmd *cobra.Command) error {

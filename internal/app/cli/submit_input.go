@@ -121,7 +121,7 @@ func newInputReader(flags *submitFlags, stdin io.Reader, inputs []*input, report
 	}
 	at := slices.IndexFunc(inputs, func(in *input) bool { return in.stream })
 	report.unrepeatable = at >= 0 && r.batchID == "" && flags.read.IDField != ""
-	if at >= 0 && r.batchID == "" && flags.read.IDField == "" {
+	if at >= 0 && r.batchID == "" && flags.read.IDField == "" && flags.id == "" {
 		r.batchID = randomBatchID()
 		report.rerunFlags = " --batch-id " + r.batchID
 		report.notef("The batch id is random, because %s can be read only once. To repeat this batch, add --batch-id %s", inputs[at].name(), r.batchID)
@@ -260,6 +260,7 @@ func (r *inputReader) submission(in *input, batch string, row rows.Row) client.S
 	if batch != "" {
 		job.ID = batch + "-" + job.ID
 	}
+	job.ID = cmp.Or(r.flags.id, job.ID)
 	job.Payload, job.Key = row.Payload, cmp.Or(row.Key, job.Key)
 	job.ContentType = cmp.Or(r.flags.read.ContentType, row.ContentType)
 	if !r.flags.lines && !r.flags.csv {

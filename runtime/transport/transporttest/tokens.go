@@ -12,8 +12,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// Tokens is a fake Authenticator. It accepts "pod:<uid>" as a worker, "user:<name>" as a submitter
-// and "member:<name>" as another producer of the flow.
+// Tokens is a fake Authenticator. It accepts "pod:<uid>" as a worker, "user:<name>" as a submitter,
+// "app:<name>" as a submitter of the flow's app, and "member:<name>" as another producer of the flow.
 type Tokens struct {
 	mu      sync.Mutex
 	refused error
@@ -49,6 +49,9 @@ func (a *Tokens) AuthenticateWorker(_ context.Context, token string) (protocol.W
 func (a *Tokens) AuthenticateSubmitter(_ context.Context, token, _ string) (transport.Submitter, error) {
 	if name, err := a.check(token, "member:"); err == nil {
 		return transport.Submitter{Subject: name, Member: true}, nil
+	}
+	if name, err := a.check(token, "app:"); err == nil {
+		return transport.Submitter{Subject: name, App: true}, nil
 	}
 	name, err := a.check(token, "user:")
 	return transport.Submitter{Subject: name}, err

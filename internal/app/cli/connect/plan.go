@@ -31,6 +31,8 @@ type Request struct {
 	Containers []string
 	// DefaultAccount is Replace, Share or empty. It applies to an app under the account "default".
 	DefaultAccount string
+	// Separate keeps the ids and jobs of the account apart from those of the flow's app.
+	Separate bool
 }
 
 // Plan is what the app needs.

@@ -72,7 +72,7 @@ func TestATaskMaySubmitOnlyToItsOwnFlow(t *testing.T) {
 
 			want := []rbacv1.PolicyRule{{
 				APIGroups: []string{"workpulling.dev"}, Resources: []string{"workpullingflows/jobs"},
-				ResourceNames: []string{"no"}, Verbs: []string{"create", "get"},
+				ResourceNames: []string{"no"}, Verbs: []string{"create", "get", "browse", "share"},
 			}}
 			if diff := cmp.Diff(want, role.Rules); diff != "" {
 				t.Errorf("rules (-want +got):\n%s", diff)

@@ -1,0 +1,118 @@
+package intake_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	jobservice "github.com/workpulling/workpulling/runtime/jobs"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+func TestTheAccountsOfAnAppShareIDsAndJobs(t *testing.T) {
+	const unique = "POST jobs Workpulling-Unique:name=n Workpulling-Delay:1h Idempotency-Key:"
+	play(t, newJobWorld(t, nil).server.Config.Handler, []step{
+		{"shop", later + "charge x", 201, `"id":"charge"`},
+		{"tasks", later + "charge x", 200, `"id":"charge"`},
+		{"tasks", later + "charge y", 422, "id-reused"},
+		{"tasks", replace + "charge Workpulling-Delay:1h y", 201, `"id":"charge"`},
+		{"tasks", "GET jobs/charge?by=key", 200, `"id":"charge"`},
+		{"shop", "DELETE jobs/charge", 200, "cancelled"},
+		{"shop", awaits + "sum 42", 201, ""},
+		{"tasks", "GET jobs/sum/result", 200, "42"},
+		{"shop", unique + "first x", 201, ""},
+		{"tasks", unique + "second y", 200, `"id":"first"`},
+		{"shop", later + "member Workpulling-Batch:may x", 201, ""},
+		{"tasks", later + "other Workpulling-Batch:may x", 201, ""},
+		{"tasks", "GET batches/may?own=true", 200, `"id":"%app|may"`},
+		{"shop", "POST batches/may/close", 200, `"total":2`},
+		{"tasks", "POST batches/%25app%7Cmay/cancel", 200, `"cancelled":2`},
+	}...)
+}
+
+func TestATenantStaysApartFromTheApp(t *testing.T) {
+	play(t, newJobWorld(t, nil).server.Config.Handler, []step{
+		{"shop", later + "a x", 201, ""},
+		{"shop", awaits + "sum 42", 201, ""},
+		{"alice", "DELETE jobs/a", 403, ""},
+		{"alice", "GET jobs/sum/result", 403, ""},
+		{"alice", later + "a y", 201, `"id":"|alice|a"`},
+		{"alice", "GET jobs/a", 200, `"id":"|alice|a"`},
+		{"shop", "GET jobs/a", 200, `"id":"a"`},
+		{"shop", "DELETE jobs/%7Calice%7Ca", 403, ""},
+		{"shop", later + "|alice|b x", 201, `"id":"|sha256|`},
+		{"tasks", "GET jobs/%7Calice%7Cb", 200, `"id":"|sha256|`},
+		{"alice", later + "b y", 201, `"id":"|alice|b"`},
+		{"alice", later + "c Workpulling-Scope:flow x", 403, "may not browse"},
+		{"shop", later + "c y", 201, ""},
+	}...)
+}
+
+func TestAnAccountKeepsItsJobsAndBatchesWhenItJoinsTheApp(t *testing.T) {
+	play(t, newJobWorld(t, nil).server.Config.Handler, []step{
+		{"shop-before", later + "a x", 201, `"id":"|shop|a"`},
+		{"shop-before", awaits + "sum 42", 201, ""},
+		{"shop-before", later + "member Workpulling-Batch:may x", 201, ""},
+
+		{"shop", later + "a x", 200, `"id":"|shop|a"`},
+		{"shop", awaits + "sum 42", 200, `"id":"|shop|sum"`},
+		{"shop", "GET jobs/sum/result", 200, "42"},
+		{"shop", later + "a Workpulling-Batch:june x", 200, ""},
+		{"tasks", "GET batches/june?own=true", 200, `"total":1`},
+		{"shop", replace + "a Workpulling-Delay:1h y", 201, `"id":"|shop|a"`},
+		{"shop", "DELETE jobs/a", 200, `"id":"|shop|a"`},
+		{"shop", later + "other Workpulling-Batch:may x", 201, `"id":"other"`},
+		{"shop", "GET batches/may?own=true", 200, `"total":2`},
+		{"shop", "POST jobs Workpulling-After:may Workpulling-Fan-Out:members=2 Idempotency-Key:step x", 201, `"id":"|then|shop|may"`},
+		{"shop", "POST batches/shop%7Cmay/cancel", 200, `"cancelled":3`},
+	}...)
+}
+
+func TestAPersonCanUseTheIDsOfTheApp(t *testing.T) {
+	const typed = " Workpulling-Type:t Content-Type:text/plain x"
+	play(t, newJobWorld(t, nil).server.Config.Handler, []step{
+		{"person", later + "a Workpulling-Scope:flow x", 201, `"id":"a"`},
+		{"shop", later + "a x", 200, `"id":"a"`},
+		{"shop", later + "b" + typed, 201, ""},
+		{"person", event + "b Workpulling-Scope:flow Content-Type:text/plain x", 200, `"id":"b"`},
+		{"person", "DELETE jobs/b", 403, ""},
+		{"person", "DELETE jobs/a", 200, ""},
+		{"person", later + "c Workpulling-Scope:all x", 400, "can only be flow"},
+	}...)
+}
+
+func TestNoCallerOccupiesAnotherOwnersIDOverGRPC(t *testing.T) {
+	w, bob := newJobWorld(t, nil), transport.Submitter{Subject: "bob"}
+	server := &jobservice.Server{Producer: func() *endpoint.Producer { return w.producer }, Access: jobservice.AsAdministrator(bob)}
+	_, root := serveGRPC(t, func(r grpc.ServiceRegistrar) {
+		pb.RegisterWorkPullingServer(r, w.producer.LocalService(bob))
+		server.Register(r)
+	})
+	var running sync.WaitGroup
+	running.Go(func() { _ = root.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	for way, submit := range map[string]func(context.Context, workpulling.Job) (workpulling.Receipt, error){
+		"stream": root.Submit, "replace": root.Replace,
+		"unique": func(ctx context.Context, job workpulling.Job) (workpulling.Receipt, error) {
+			job.Options.Unique = true
+			return root.Submit(ctx, job)
+		},
+	} {
+		for prefix, want := range map[string]error{
+			"": nil, "|bob|": nil, "next/|alice|": nil,
+			"|alice|": workpulling.ErrInvalid, "|%app|": workpulling.ErrInvalid, "|sha256|": workpulling.ErrInvalid, "|then|alice|": workpulling.ErrInvalid,
+		} {
+			id := prefix + way
+			if _, err := submit(t.Context(), workpulling.Job{ID: id, Payload: []byte(id)}); !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", id, err, want)
+			}
+		}
+		play(t, w.server.Config.Handler, step{"alice", later + way + " x", 201, ""})
+	}
+}
