@@ -114,6 +114,20 @@ func (c jobClient) ListBatches(ctx context.Context, after int64, limit int) (pag
 	return page, response.GetNext(), callError(ctx, err)
 }
 
+// CancelBatch cancels the unfinished jobs of a batch and its final step. After an error, repeat the call.
+func (c jobClient) CancelBatch(ctx context.Context, batch, reason string) error {
+	if batch == "" {
+		return fmt.Errorf("%w: name the batch to cancel", ErrInvalid)
+	}
+	for filter := (JobFilter{Batch: batch}); ; {
+		done, err := c.CancelJobs(ctx, filter, reason)
+		if err != nil || done.Next == 0 {
+			return err
+		}
+		filter.After = done.Next
+	}
+}
+
 // RedriveBatch redrives the dead letters of a batch, and returns how many, also after an error. Repeat
 // the call then, for the others.
 func (c jobClient) RedriveBatch(ctx context.Context, batch, reason string) (redriven int, err error) {

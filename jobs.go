@@ -185,6 +185,29 @@ func (c jobClient) RunNow(ctx context.Context, id, reason string) error {
 	return callError(ctx, err)
 }
 
+// Retry redrives a dead letter, ends the back-off of a job that has failed, or releases a held final step. Any
+// other unfinished job keeps its start time, and a finished one is ErrFinished. The app's own jobs need no further right.
+func (c jobClient) Retry(ctx context.Context, id, reason string) error {
+	ctx, release := c.life.bound(ctx)
+	defer release()
+	_, err := c.jobs.RetryJob(ctx, &pb.RetryJobRequest{MessageId: id, Reason: protocol.ClipReason(reason)})
+	return callError(ctx, err)
+}
+
+// JobCounts are the unfinished jobs by their phase, and the dead letters.
+type JobCounts struct {
+	Scheduled, Blocked, Runnable, Running, DeadLetters int64
+}
+
+// Counts counts the jobs of one type, such as a task's name, or those of the whole flow if jobType is empty.
+func (c jobClient) Counts(ctx context.Context, jobType string) (JobCounts, error) {
+	n, err := c.jobs.CountJobs(ctx, &pb.CountJobsRequest{Type: jobType})
+	return JobCounts{
+		Scheduled: n.GetScheduled(), Blocked: n.GetBlocked(), Runnable: n.GetRunnable(), Running: n.GetRunning(),
+		DeadLetters: n.GetDeadLetters(),
+	}, callError(ctx, err)
+}
+
 // Erase removes the input, logs, attempts and result of a job that has succeeded, or was cancelled or dropped.
 // Its ID still prevents a second run. Erase needs the verb erase, also for the caller's own job. It returns
 // ErrNotFinished for an unfinished job, and a *DeadLetterError for a dead letter.

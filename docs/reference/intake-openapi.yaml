@@ -504,6 +504,26 @@ paths:
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/jobs/{id}/retry:
+    parameters: *job
+    post:
+      operationId: retryJob
+      summary: Try a failed job again
+      description: |
+        Needs the verb `update`, or `create` for the caller's own job. It redrives a dead letter, ends a back-off, or releases a held final step.
+        Any other unfinished job keeps its start time. A job that has succeeded, or was cancelled or dropped, is refused with 409.
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses:
+        '204': {description: 'The job will run.'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
+        '409': {$ref: '#/components/responses/JobState'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/jobs/{id}/erase:
     parameters: *job
     post:
@@ -545,6 +565,30 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '408': {$ref: '#/components/responses/BodyLate'}
         '409': {$ref: '#/components/responses/JobState'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/counts:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: countJobs
+      summary: Count the unfinished jobs and the dead letters
+      description: Needs the verb `browse`.
+      parameters:
+        - {name: type, in: query, description: 'Counts only the jobs of this type, such as the name of a task.', schema: {type: string}}
+      responses:
+        '200':
+          description: The unfinished jobs by their phase, and the dead letters.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [scheduled, blocked, runnable, running, deadLetters]
+                additionalProperties: {type: integer, minimum: 0}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
         '503': {$ref: '#/components/responses/Unavailable'}

@@ -35,6 +35,8 @@ type JobCounts struct {
 type JobFilter struct {
 	Phase JobPhase
 	Key   protocol.KeyHash
+	// Type is a CloudEvents type. The default type also selects the jobs without one.
+	Type string
 	// Tried leaves out the jobs that wait for their first delivery, or are in it.
 	Tried bool
 }
@@ -81,9 +83,12 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 			upTo = min(upTo, jobs[limit-1].StoreSeq)
 		}
 	}
-	wants := func(seq int64, key protocol.KeyHash, tried bool) bool {
-		matches := cmp.Or(filter.Key, key) == key && (tried || !filter.Tried)
-		return seq > after && seq <= upTo && matches
+	wantedType := backlog.HashType(filter.Type)
+	wants := func(m backlog.Meta) bool {
+		hasKey := filter.Key == 0 || m.Key == filter.Key
+		hasType := filter.Type == "" || m.Type == wantedType
+		hasTries := m.Tried() || !filter.Tried
+		return m.Seq > after && m.Seq <= upTo && hasKey && hasType && hasTries
 	}
 	add := func(j ListedJob) {
 		if cmp.Or(filter.Phase, j.Phase) != j.Phase {
@@ -98,17 +103,13 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 		scan = max(scan, listScan)
 	}
 	if filter.Phase != JobRunning { // no job in the backlog runs
-		scanned := c.jobs.backlog.Scan(after, scan, func(w backlog.Waiting, tried bool) {
-			if wants(w.Seq, w.Key, tried) {
-				add(c.describeWaiting(w))
-			}
-		})
+		scanned := c.jobs.backlog.Scan(after, scan, wants, func(w backlog.Waiting) { add(c.describeWaiting(w)) })
 		upTo = min(upTo, scanned)
 	}
 	delayReasons := map[int64]string{} // the scan knows only what the index does
 	for _, j := range c.jobs.byID {
 		switch {
-		case !wants(j.Seq, j.Key, j.Tried()): // not asked for
+		case !wants(j.Meta): // not asked for
 		case !j.Indexed():
 			add(c.describe(j))
 		case j.Postponed:
@@ -123,6 +124,24 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 		return jobs, 0
 	}
 	return jobs, upTo
+}
+
+// CountJobs adds one page of a type's stored jobs to counts, and pages like ListJobs.
+func (c *Controller) CountJobs(jobType string, after int64, counts *JobCounts) (next int64) {
+	jobs, next := c.ListJobs(JobFilter{Type: jobType}, after, listScan)
+	for _, j := range jobs {
+		switch j.Phase {
+		case JobScheduled:
+			counts.Scheduled++
+		case JobBlocked:
+			counts.Blocked++
+		case JobRunnable:
+			counts.Runnable++
+		case JobRunning:
+			counts.Running++
+		}
+	}
+	return next
 }
 
 // Describe returns the phase of a stored job, or false if the job is not stored.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
@@ -571,6 +572,41 @@ func TestListJobsPagesThroughEveryKindOfJob(t *testing.T) {
 	}
 	listed, _ := w.ctl.Describe(queue.JobRef{MessageID: "k1", StoreSeq: 4})
 	w.equal("a blocked job", listed, ListedJob{StoreSeq: 4, Phase: JobBlocked, Wait: waits.KeyBusy, BlockedBy: "other jobs of its key"})
+}
+
+func TestCountJobsKnowsTheTypeOfEveryKindOfJob(t *testing.T) {
+	config := func(c *ControllerConfig) { c.StrictKeys, c.MemoryBytes = true, 100 }
+	w := newWorld(t, config)
+	p := w.producer(10)
+	submit := func(jobType, id, options string) {
+		j := optionJob(jobType+id, options)
+		j.Headers[cloudevents.TypeHeader] = jobType
+		p.submit(j)
+	}
+	for i := range 10 {
+		submit("mail", fmt.Sprint("k", i), "key=k")
+		submit("mail", fmt.Sprint("p", i), "")
+		submit("resize", fmt.Sprint("s", i), "delay=1h")
+		submit("resize", fmt.Sprint("p", i), "")
+		p.submit(newJob(fmt.Sprint("untyped", i)))
+	}
+	check := func(state string, mail JobCounts) {
+		w.advance(time.Minute)
+		got := map[string]JobCounts{}
+		for _, jobType := range []string{"mail", "resize", cloudevents.DefaultType, "unknown"} {
+			var n JobCounts
+			w.equal("the next page", w.ctl.CountJobs(jobType, 0, &n), int64(0))
+			got[jobType] = n
+		}
+		w.equal(state, got, map[string]JobCounts{
+			"mail": mail, "resize": {Scheduled: 10, Runnable: 10}, cloudevents.DefaultType: {Runnable: 10}, "unknown": {},
+		})
+	}
+	check("stored", JobCounts{Blocked: 9, Runnable: 11})
+	w.boot(config)
+	check("reloaded", JobCounts{Blocked: 9, Runnable: 11})
+	w.worker("a", concurrency(1))
+	check("started", JobCounts{Blocked: 9, Runnable: 10, Running: 1})
 }
 
 func TestListJobsFindsTheTriedJobsOnOnePage(t *testing.T) {

@@ -28,6 +28,8 @@ type jobQueries struct {
 	*controllerState
 	queue   *flowQueue
 	results *resultKeeper
+
+	deadLetterTypes deadLetterTypes
 }
 
 func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails, error) {
@@ -191,7 +193,7 @@ func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]J
 
 // listStored lists jobs from the Controller, which alone knows their phases.
 func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, error) {
-	filter := delivery.JobFilter{Key: protocol.HashKey(q.Key), Tried: q.State == jobjson.StateRetrying}
+	filter := delivery.JobFilter{Key: protocol.HashKey(q.Key), Type: q.Type, Tried: q.State == jobjson.StateRetrying}
 	if isPhase(q.State) {
 		filter.Phase = delivery.JobPhase(q.State)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -87,6 +88,11 @@ func (p *Producer) JobTypes(ctx context.Context, refs []queue.JobRef) ([]string,
 // state is an error that wraps protocol.ErrInvalid.
 func (p *Producer) ListJobs(ctx context.Context, q JobQuery) (JobPage, error) {
 	return p.queries.list(ctx, q)
+}
+
+// CountJobs counts the unfinished jobs and the dead letters of a type, or of all types if it is empty.
+func (p *Producer) CountJobs(ctx context.Context, jobType string) (jobjson.Counts, error) {
+	return p.queries.count(ctx, jobType)
 }
 
 // DescribeJobs returns the jobs of the given sequences in that order. An unknown one has no MessageID.

@@ -22,6 +22,7 @@ var (
 	ToReadResult      = Rights{transport.VerbCreate, transport.VerbReadResult}
 	ToCancel          = Rights{transport.VerbCreate, transport.VerbCancel}
 	ToCancelMany      = Rights{transport.VerbCancel}
+	ToRetry           = Rights{transport.VerbCreate, transport.VerbUpdate}
 	ToRun             = Rights{transport.VerbRun}
 	ToErase           = Rights{transport.VerbErase}
 

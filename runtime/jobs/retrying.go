@@ -10,7 +10,32 @@ import (
 	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/transport"
 )
+
+// RetryJob redrives a dead letter, and is Retry for an unfinished job. Another owner's job needs the verb
+// update. It can be repeated, so a job that has not failed keeps its start time.
+func (s Service) RetryJob(ctx context.Context, reason string, ids ...string) error {
+	job, err := s.find(ctx, transport.VerbUpdate, ids)
+	if err != nil {
+		return err
+	}
+	switch job.Status {
+	case queue.StatusStored:
+		_, err = s.Retry(ctx, []int64{job.StoreSeq}, reason)
+	case queue.StatusDeadLettered:
+		err = s.Decide(ctx, Redrive, job.JobRef, reason)
+		if errors.Is(err, endpoint.ErrNotFound) { // another call has redriven or dropped it first
+			job, err = s.find(ctx, transport.VerbUpdate, ids)
+			if err == nil && job.Status == queue.StatusDropped {
+				err = finished(job.JobRef, job.Status)
+			}
+		}
+	default:
+		err = finished(job.JobRef, job.Status)
+	}
+	return err
+}
 
 // Retry ends the back-off of the jobs with these sequences, or releases them if they are held final steps.
 // It returns how many are due. It leaves out any other job that has not failed, is at a worker, or waits

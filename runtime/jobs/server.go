@@ -179,6 +179,27 @@ func (s *Server) RunJob(ctx context.Context, r *pb.RunJobRequest) (*pb.RunJobRes
 	return &pb.RunJobResponse{}, service.RunNow(ctx, r.GetReason(), r.GetMessageId())
 }
 
+// RetryJob implements pb.JobsServer.
+func (s *Server) RetryJob(ctx context.Context, r *pb.RetryJobRequest) (*pb.RetryJobResponse, error) {
+	service, err := s.admit(ctx, ToRetry)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.RetryJobResponse{}, service.RetryJob(ctx, r.GetReason(), r.GetMessageId())
+}
+
+// CountJobs implements pb.JobsServer.
+func (s *Server) CountJobs(ctx context.Context, r *pb.CountJobsRequest) (*pb.CountJobsResponse, error) {
+	service, err := s.admit(ctx, ToList)
+	if err != nil {
+		return nil, err
+	}
+	n, err := service.Producer.CountJobs(ctx, r.GetType())
+	return &pb.CountJobsResponse{
+		Scheduled: n.Scheduled, Blocked: n.Blocked, Runnable: n.Runnable, Running: n.Running, DeadLetters: n.DeadLetters,
+	}, err
+}
+
 // EraseJob implements pb.ErasuresServer.
 func (s *Server) EraseJob(ctx context.Context, r *pb.EraseJobRequest) (*pb.EraseJobResponse, error) {
 	service, err := s.admit(ctx, ToErase)

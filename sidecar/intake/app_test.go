@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	. "github.com/onsi/gomega"
 	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling"
@@ -72,6 +73,48 @@ func TestAnAccountKeepsItsJobsAndBatchesWhenItJoinsTheApp(t *testing.T) {
 		{"shop", "POST jobs Workpulling-After:may Workpulling-Fan-Out:members=2 Idempotency-Key:step x", 201, `"id":"|then|shop|may"`},
 		{"shop", "POST batches/shop%7Cmay/cancel", 200, `"cancelled":3`},
 	}...)
+}
+
+func TestTheAppCountsATaskAndRetriesItsOwnJobs(t *testing.T) {
+	const charge = " Workpulling-Type:charge secret\xff"
+	w := newJobWorld(t, nil)
+	h := w.server.Config.Handler
+	play(t, h, []step{
+		{"shop", later + "reminder Workpulling-Type:remind x", 201, ""},
+		{"shop", "GET counts?type=charge", 200, `"deadLetters":0`},
+		{"shop", awaits + "own" + charge, 409, ""},
+		{"alice", awaits + "foreign" + charge, 409, ""},
+		{"shop", awaits + "untyped secret\xff", 409, ""},
+		{"tasks", "GET counts?type=charge", 200, `{"scheduled":0,"blocked":0,"runnable":0,"running":0,"deadLetters":2}`},
+		{"tasks", "GET counts?type=remind", 200, `{"scheduled":1,"blocked":0,"runnable":0,"running":0,"deadLetters":0}`},
+		{"tasks", "GET counts?type=dev.workpulling.job", 200, `"deadLetters":1`},
+		{"alice", "GET counts?type=charge", 403, "browse"},
+
+		{"tasks", "POST jobs/%7Calice%7Cforeign/retry", 403, "update"},
+		{"alice", "POST jobs/own/retry", 403, "update"},
+		{"tasks", "POST jobs/reminder/retry", 204, ""},
+		{"tasks", "GET jobs/reminder", 200, `"phase":"scheduled"`},
+		{"tasks", "POST jobs/own/retry", 204, ""},
+		{"admin", "GET audit", 200, `"action":"redrive"`},
+		{"tasks", "GET jobs/own/result?wait", 409, "dead-lettered"},
+		{"admin", "DELETE dead-letters/3", 204, ""},
+		{"tasks", "GET counts?type=charge", 200, `"deadLetters":1`},
+	}...)
+}
+
+func TestGoCountsRetriesAndCancelsABatch(t *testing.T) {
+	g, a, ctx := NewWithT(t), newAPIs(t, true), t.Context()
+	a.grants.verbs.Store(new(transport.Verbs()))
+	g.Expect(a.root.Counts(ctx, "")).To(Equal(workpulling.JobCounts{Scheduled: 3, Blocked: 2, DeadLetters: 2}))
+	g.Expect(a.root.Counts(ctx, "other")).To(BeZero())
+
+	g.Expect(a.root.Retry(ctx, "|u|drop", "")).To(Succeed())
+	g.Expect(a.root.WaitResult(ctx, "|u|behind-d")).Error().NotTo(HaveOccurred())
+	g.Expect(a.root.Retry(ctx, "|u|drop", "")).To(MatchError(workpulling.ErrFinished))
+
+	g.Expect(a.root.CancelBatch(ctx, "", "")).To(MatchError(workpulling.ErrInvalid))
+	g.Expect(a.root.CancelBatch(ctx, "u|may", "")).To(Succeed())
+	g.Expect(a.root.Counts(ctx, "dev.workpulling.job")).To(Equal(workpulling.JobCounts{Scheduled: 2, Blocked: 1, DeadLetters: 1}))
 }
 
 func TestAPersonCanUseTheIDsOfTheApp(t *testing.T) {

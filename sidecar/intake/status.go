@@ -100,6 +100,19 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	return nil
 }
 
+func showCounts(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	q, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "type")
+	if err != nil {
+		return err
+	}
+	counts, err := s.Producer.CountJobs(r.Context(), q.Type)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, counts)
+	return nil
+}
+
 // report returns the report that the operator gets too, or else the producer's part of it.
 func (i *Intake) report(ctx context.Context, stats endpoint.ProducerStats) (flowstate.Flow, *protocolv1.FlowStats, error) {
 	if i.options.Report == nil {

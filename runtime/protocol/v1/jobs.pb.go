@@ -1906,6 +1906,215 @@ func (*RunJobResponse) Descriptor() ([]byte, []int) {
 	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{29}
 }
 
+type RetryJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MessageId     string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryJobRequest) Reset() {
+	*x = RetryJobRequest{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryJobRequest) ProtoMessage() {}
+
+func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
+func (*RetryJobRequest) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *RetryJobRequest) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
+func (x *RetryJobRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type RetryJobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryJobResponse) Reset() {
+	*x = RetryJobResponse{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryJobResponse) ProtoMessage() {}
+
+func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
+func (*RetryJobResponse) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{31}
+}
+
+type CountJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// type is a CloudEvents type, or empty for all jobs.
+	Type          string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountJobsRequest) Reset() {
+	*x = CountJobsRequest{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountJobsRequest) ProtoMessage() {}
+
+func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountJobsRequest.ProtoReflect.Descriptor instead.
+func (*CountJobsRequest) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *CountJobsRequest) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+type CountJobsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Scheduled     int64                  `protobuf:"varint,1,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	Blocked       int64                  `protobuf:"varint,2,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Runnable      int64                  `protobuf:"varint,3,opt,name=runnable,proto3" json:"runnable,omitempty"`
+	Running       int64                  `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	DeadLetters   int64                  `protobuf:"varint,5,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountJobsResponse) Reset() {
+	*x = CountJobsResponse{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountJobsResponse) ProtoMessage() {}
+
+func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountJobsResponse.ProtoReflect.Descriptor instead.
+func (*CountJobsResponse) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *CountJobsResponse) GetScheduled() int64 {
+	if x != nil {
+		return x.Scheduled
+	}
+	return 0
+}
+
+func (x *CountJobsResponse) GetBlocked() int64 {
+	if x != nil {
+		return x.Blocked
+	}
+	return 0
+}
+
+func (x *CountJobsResponse) GetRunnable() int64 {
+	if x != nil {
+		return x.Runnable
+	}
+	return 0
+}
+
+func (x *CountJobsResponse) GetRunning() int64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *CountJobsResponse) GetDeadLetters() int64 {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return 0
+}
+
 type ListDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// after is the next of the previous page.
@@ -1918,7 +2127,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[30]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1930,7 +2139,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[30]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1943,7 +2152,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{30}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListDeadLettersRequest) GetAfter() int64 {
@@ -1971,7 +2180,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[31]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2192,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[31]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2205,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{31}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -2031,7 +2240,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2043,7 +2252,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,7 +2265,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{32}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeadLetter) GetMessageId() string {
@@ -2120,7 +2329,7 @@ type DeadLetterRequest struct {
 
 func (x *DeadLetterRequest) Reset() {
 	*x = DeadLetterRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2341,7 @@ func (x *DeadLetterRequest) String() string {
 func (*DeadLetterRequest) ProtoMessage() {}
 
 func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2354,7 @@ func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*DeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{33}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeadLetterRequest) GetMessageId() string {
@@ -2170,7 +2379,7 @@ type DeadLetterResponse struct {
 
 func (x *DeadLetterResponse) Reset() {
 	*x = DeadLetterResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2182,7 +2391,7 @@ func (x *DeadLetterResponse) String() string {
 func (*DeadLetterResponse) ProtoMessage() {}
 
 func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2195,7 +2404,7 @@ func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*DeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{34}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{38}
 }
 
 var File_protocol_v1_jobs_proto protoreflect.FileDescriptor
@@ -2356,7 +2565,20 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x10\n" +
-	"\x0eRunJobResponse\"D\n" +
+	"\x0eRunJobResponse\"H\n" +
+	"\x0fRetryJobRequest\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x12\n" +
+	"\x10RetryJobResponse\"&\n" +
+	"\x10CountJobsRequest\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\tR\x04type\"\xa4\x01\n" +
+	"\x11CountJobsResponse\x12\x1c\n" +
+	"\tscheduled\x18\x01 \x01(\x03R\tscheduled\x12\x18\n" +
+	"\ablocked\x18\x02 \x01(\x03R\ablocked\x12\x1a\n" +
+	"\brunnable\x18\x03 \x01(\x03R\brunnable\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\x03R\arunning\x12!\n" +
+	"\fdead_letters\x18\x05 \x01(\x03R\vdeadLetters\"D\n" +
 	"\x16ListDeadLettersRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x03R\x05after\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"l\n" +
@@ -2377,7 +2599,7 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x14\n" +
-	"\x12DeadLetterResponse2\xf3\x05\n" +
+	"\x12DeadLetterResponse2\x94\a\n" +
 	"\x04Jobs\x12b\n" +
 	"\x0fGetCapabilities\x12&.workpulling.v1.GetCapabilitiesRequest\x1a'.workpulling.v1.GetCapabilitiesResponse\x12B\n" +
 	"\x06GetJob\x12\x1d.workpulling.v1.GetJobRequest\x1a\x19.workpulling.v1.JobStatus\x12M\n" +
@@ -2388,7 +2610,9 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\tGetResult\x12 .workpulling.v1.GetResultRequest\x1a\x19.workpulling.v1.JobOutput\x12P\n" +
 	"\tCancelJob\x12 .workpulling.v1.CancelJobRequest\x1a!.workpulling.v1.CancelJobResponse\x12k\n" +
 	"\x12CancelMatchingJobs\x12).workpulling.v1.CancelMatchingJobsRequest\x1a*.workpulling.v1.CancelMatchingJobsResponse\x12G\n" +
-	"\x06RunJob\x12\x1d.workpulling.v1.RunJobRequest\x1a\x1e.workpulling.v1.RunJobResponse2\xa6\x02\n" +
+	"\x06RunJob\x12\x1d.workpulling.v1.RunJobRequest\x1a\x1e.workpulling.v1.RunJobResponse\x12M\n" +
+	"\bRetryJob\x12\x1f.workpulling.v1.RetryJobRequest\x1a .workpulling.v1.RetryJobResponse\x12P\n" +
+	"\tCountJobs\x12 .workpulling.v1.CountJobsRequest\x1a!.workpulling.v1.CountJobsResponse2\xa6\x02\n" +
 	"\vDeadLetters\x12b\n" +
 	"\x0fListDeadLetters\x12&.workpulling.v1.ListDeadLettersRequest\x1a'.workpulling.v1.ListDeadLettersResponse\x12Z\n" +
 	"\x11RedriveDeadLetter\x12!.workpulling.v1.DeadLetterRequest\x1a\".workpulling.v1.DeadLetterResponse\x12W\n" +
@@ -2414,7 +2638,7 @@ func file_protocol_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_protocol_v1_jobs_proto_rawDescData
 }
 
-var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*SubmitUniqueJobRequest)(nil),     // 0: workpulling.v1.SubmitUniqueJobRequest
 	(*SubmitUniqueJobResponse)(nil),    // 1: workpulling.v1.SubmitUniqueJobResponse
@@ -2446,46 +2670,50 @@ var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*CancelMatchingJobsResponse)(nil), // 27: workpulling.v1.CancelMatchingJobsResponse
 	(*RunJobRequest)(nil),              // 28: workpulling.v1.RunJobRequest
 	(*RunJobResponse)(nil),             // 29: workpulling.v1.RunJobResponse
-	(*ListDeadLettersRequest)(nil),     // 30: workpulling.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 31: workpulling.v1.ListDeadLettersResponse
-	(*DeadLetter)(nil),                 // 32: workpulling.v1.DeadLetter
-	(*DeadLetterRequest)(nil),          // 33: workpulling.v1.DeadLetterRequest
-	(*DeadLetterResponse)(nil),         // 34: workpulling.v1.DeadLetterResponse
-	nil,                                // 35: workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
-	nil,                                // 36: workpulling.v1.ReplaceJobRequest.HeadersEntry
-	nil,                                // 37: workpulling.v1.GetPayloadResponse.HeadersEntry
-	(StoreVerdict)(0),                  // 38: workpulling.v1.StoreVerdict
-	(*timestamppb.Timestamp)(nil),      // 39: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),        // 40: google.protobuf.Duration
+	(*RetryJobRequest)(nil),            // 30: workpulling.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),           // 31: workpulling.v1.RetryJobResponse
+	(*CountJobsRequest)(nil),           // 32: workpulling.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),          // 33: workpulling.v1.CountJobsResponse
+	(*ListDeadLettersRequest)(nil),     // 34: workpulling.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 35: workpulling.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 36: workpulling.v1.DeadLetter
+	(*DeadLetterRequest)(nil),          // 37: workpulling.v1.DeadLetterRequest
+	(*DeadLetterResponse)(nil),         // 38: workpulling.v1.DeadLetterResponse
+	nil,                                // 39: workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
+	nil,                                // 40: workpulling.v1.ReplaceJobRequest.HeadersEntry
+	nil,                                // 41: workpulling.v1.GetPayloadResponse.HeadersEntry
+	(StoreVerdict)(0),                  // 42: workpulling.v1.StoreVerdict
+	(*timestamppb.Timestamp)(nil),      // 43: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 44: google.protobuf.Duration
 }
 var file_protocol_v1_jobs_proto_depIdxs = []int32{
-	35, // 0: workpulling.v1.SubmitUniqueJobRequest.headers:type_name -> workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
-	38, // 1: workpulling.v1.SubmitUniqueJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
-	36, // 2: workpulling.v1.ReplaceJobRequest.headers:type_name -> workpulling.v1.ReplaceJobRequest.HeadersEntry
-	38, // 3: workpulling.v1.ReplaceJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
-	39, // 4: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
-	39, // 5: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
-	39, // 6: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
+	39, // 0: workpulling.v1.SubmitUniqueJobRequest.headers:type_name -> workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
+	42, // 1: workpulling.v1.SubmitUniqueJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
+	40, // 2: workpulling.v1.ReplaceJobRequest.headers:type_name -> workpulling.v1.ReplaceJobRequest.HeadersEntry
+	42, // 3: workpulling.v1.ReplaceJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
+	43, // 4: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
+	43, // 5: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
+	43, // 6: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
 	11, // 7: workpulling.v1.JobStatus.progress:type_name -> workpulling.v1.ReportedProgress
 	12, // 8: workpulling.v1.JobStatus.history:type_name -> workpulling.v1.FinishedAttempt
-	39, // 9: workpulling.v1.JobStatus.started_at:type_name -> google.protobuf.Timestamp
-	39, // 10: workpulling.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
-	39, // 11: workpulling.v1.JobStatus.running_since:type_name -> google.protobuf.Timestamp
-	39, // 12: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
-	39, // 13: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
-	40, // 14: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
+	43, // 9: workpulling.v1.JobStatus.started_at:type_name -> google.protobuf.Timestamp
+	43, // 10: workpulling.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	43, // 11: workpulling.v1.JobStatus.running_since:type_name -> google.protobuf.Timestamp
+	43, // 12: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
+	43, // 13: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
+	44, // 14: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
 	14, // 15: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
 	13, // 16: workpulling.v1.FinishedAttempt.log:type_name -> workpulling.v1.AttemptLog
-	39, // 17: workpulling.v1.JobFilter.since:type_name -> google.protobuf.Timestamp
+	43, // 17: workpulling.v1.JobFilter.since:type_name -> google.protobuf.Timestamp
 	15, // 18: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
 	10, // 19: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
 	20, // 20: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
-	37, // 21: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
-	40, // 22: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
+	41, // 21: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
+	44, // 22: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
 	15, // 23: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
 	15, // 24: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
-	32, // 25: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
-	39, // 26: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
+	36, // 25: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
+	43, // 26: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
 	7,  // 27: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
 	9,  // 28: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
 	16, // 29: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
@@ -2495,29 +2723,33 @@ var file_protocol_v1_jobs_proto_depIdxs = []int32{
 	24, // 33: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
 	26, // 34: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
 	28, // 35: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
-	30, // 36: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
-	33, // 37: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	33, // 38: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	4,  // 39: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
-	2,  // 40: workpulling.v1.Erasures.EraseJob:input_type -> workpulling.v1.EraseJobRequest
-	0,  // 41: workpulling.v1.UniqueJobs.SubmitUniqueJob:input_type -> workpulling.v1.SubmitUniqueJobRequest
-	8,  // 42: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
-	10, // 43: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
-	17, // 44: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
-	19, // 45: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
-	22, // 46: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
-	14, // 47: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
-	25, // 48: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
-	27, // 49: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	29, // 50: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
-	31, // 51: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
-	34, // 52: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	34, // 53: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	5,  // 54: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
-	3,  // 55: workpulling.v1.Erasures.EraseJob:output_type -> workpulling.v1.EraseJobResponse
-	1,  // 56: workpulling.v1.UniqueJobs.SubmitUniqueJob:output_type -> workpulling.v1.SubmitUniqueJobResponse
-	42, // [42:57] is the sub-list for method output_type
-	27, // [27:42] is the sub-list for method input_type
+	30, // 36: workpulling.v1.Jobs.RetryJob:input_type -> workpulling.v1.RetryJobRequest
+	32, // 37: workpulling.v1.Jobs.CountJobs:input_type -> workpulling.v1.CountJobsRequest
+	34, // 38: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
+	37, // 39: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	37, // 40: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	4,  // 41: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
+	2,  // 42: workpulling.v1.Erasures.EraseJob:input_type -> workpulling.v1.EraseJobRequest
+	0,  // 43: workpulling.v1.UniqueJobs.SubmitUniqueJob:input_type -> workpulling.v1.SubmitUniqueJobRequest
+	8,  // 44: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
+	10, // 45: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
+	17, // 46: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
+	19, // 47: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
+	22, // 48: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
+	14, // 49: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
+	25, // 50: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
+	27, // 51: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	29, // 52: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
+	31, // 53: workpulling.v1.Jobs.RetryJob:output_type -> workpulling.v1.RetryJobResponse
+	33, // 54: workpulling.v1.Jobs.CountJobs:output_type -> workpulling.v1.CountJobsResponse
+	35, // 55: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
+	38, // 56: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	38, // 57: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	5,  // 58: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
+	3,  // 59: workpulling.v1.Erasures.EraseJob:output_type -> workpulling.v1.EraseJobResponse
+	1,  // 60: workpulling.v1.UniqueJobs.SubmitUniqueJob:output_type -> workpulling.v1.SubmitUniqueJobResponse
+	44, // [44:61] is the sub-list for method output_type
+	27, // [27:44] is the sub-list for method input_type
 	27, // [27:27] is the sub-list for extension type_name
 	27, // [27:27] is the sub-list for extension extendee
 	0,  // [0:27] is the sub-list for field type_name
@@ -2535,7 +2767,7 @@ func file_protocol_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_jobs_proto_rawDesc), len(file_protocol_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -28,6 +28,8 @@ const (
 	Jobs_CancelJob_FullMethodName          = "/workpulling.v1.Jobs/CancelJob"
 	Jobs_CancelMatchingJobs_FullMethodName = "/workpulling.v1.Jobs/CancelMatchingJobs"
 	Jobs_RunJob_FullMethodName             = "/workpulling.v1.Jobs/RunJob"
+	Jobs_RetryJob_FullMethodName           = "/workpulling.v1.Jobs/RetryJob"
+	Jobs_CountJobs_FullMethodName          = "/workpulling.v1.Jobs/CountJobs"
 )
 
 // JobsClient is the client API for Jobs service.
@@ -56,6 +58,10 @@ type JobsClient interface {
 	CancelMatchingJobs(ctx context.Context, in *CancelMatchingJobsRequest, opts ...grpc.CallOption) (*CancelMatchingJobsResponse, error)
 	// RunJob needs run. It ends a delay or back-off; keys and limits still apply.
 	RunJob(ctx context.Context, in *RunJobRequest, opts ...grpc.CallOption) (*RunJobResponse, error)
+	// RetryJob needs update, or create for the caller's own job. It redrives a dead letter, or ends a back-off.
+	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*RetryJobResponse, error)
+	// CountJobs needs browse.
+	CountJobs(ctx context.Context, in *CountJobsRequest, opts ...grpc.CallOption) (*CountJobsResponse, error)
 }
 
 type jobsClient struct {
@@ -156,6 +162,26 @@ func (c *jobsClient) RunJob(ctx context.Context, in *RunJobRequest, opts ...grpc
 	return out, nil
 }
 
+func (c *jobsClient) RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*RetryJobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetryJobResponse)
+	err := c.cc.Invoke(ctx, Jobs_RetryJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobsClient) CountJobs(ctx context.Context, in *CountJobsRequest, opts ...grpc.CallOption) (*CountJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CountJobsResponse)
+	err := c.cc.Invoke(ctx, Jobs_CountJobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // JobsServer is the server API for Jobs service.
 // All implementations must embed UnimplementedJobsServer
 // for forward compatibility.
@@ -182,6 +208,10 @@ type JobsServer interface {
 	CancelMatchingJobs(context.Context, *CancelMatchingJobsRequest) (*CancelMatchingJobsResponse, error)
 	// RunJob needs run. It ends a delay or back-off; keys and limits still apply.
 	RunJob(context.Context, *RunJobRequest) (*RunJobResponse, error)
+	// RetryJob needs update, or create for the caller's own job. It redrives a dead letter, or ends a back-off.
+	RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error)
+	// CountJobs needs browse.
+	CountJobs(context.Context, *CountJobsRequest) (*CountJobsResponse, error)
 	mustEmbedUnimplementedJobsServer()
 }
 
@@ -218,6 +248,12 @@ func (UnimplementedJobsServer) CancelMatchingJobs(context.Context, *CancelMatchi
 }
 func (UnimplementedJobsServer) RunJob(context.Context, *RunJobRequest) (*RunJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RunJob not implemented")
+}
+func (UnimplementedJobsServer) RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetryJob not implemented")
+}
+func (UnimplementedJobsServer) CountJobs(context.Context, *CountJobsRequest) (*CountJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CountJobs not implemented")
 }
 func (UnimplementedJobsServer) mustEmbedUnimplementedJobsServer() {}
 func (UnimplementedJobsServer) testEmbeddedByValue()              {}
@@ -402,6 +438,42 @@ func _Jobs_RunJob_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Jobs_RetryJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetryJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobsServer).RetryJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Jobs_RetryJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobsServer).RetryJob(ctx, req.(*RetryJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Jobs_CountJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CountJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobsServer).CountJobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Jobs_CountJobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobsServer).CountJobs(ctx, req.(*CountJobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Jobs_ServiceDesc is the grpc.ServiceDesc for Jobs service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -444,6 +516,14 @@ var Jobs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RunJob",
 			Handler:    _Jobs_RunJob_Handler,
+		},
+		{
+			MethodName: "RetryJob",
+			Handler:    _Jobs_RetryJob_Handler,
+		},
+		{
+			MethodName: "CountJobs",
+			Handler:    _Jobs_CountJobs_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -247,14 +247,14 @@ func (b *Backlog[J]) indexJob(e *Entry[J]) schedule.Job {
 func (m *Meta) indexJob(messageID string) schedule.Job {
 	return schedule.Job{
 		Seq: m.Seq, Size: m.Size, Attempts: m.Attempts, Uncounted: m.Uncounted, Reloaded: m.Reloaded, Retrying: m.Retrying,
-		Priority: m.Priority, Key: m.Key, Place: m.Place, Expires: m.Expires, Wait: m.Wait, Guards: m.Guards, IDHash: hashID(messageID),
+		Priority: m.Priority, Key: m.Key, Place: m.Place, Expires: m.Expires, Wait: m.Wait, Guards: m.Guards, Type: m.Type, IDHash: hashID(messageID),
 	}
 }
 
 func metaOfIndexed(j schedule.Job) Meta {
 	return Meta{
 		Seq: j.Seq, Size: j.Size, Attempts: j.Attempts, Uncounted: j.Uncounted, Reloaded: j.Reloaded, Retrying: j.Retrying,
-		Priority: j.Priority, Key: j.Key, Place: j.Place, Expires: j.Expires, Wait: j.Wait, Guards: j.Guards,
+		Priority: j.Priority, Key: j.Key, Place: j.Place, Expires: j.Expires, Wait: j.Wait, Guards: j.Guards, Type: j.Type,
 	}
 }
 

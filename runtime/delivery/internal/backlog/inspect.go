@@ -54,13 +54,14 @@ func (b *Backlog[J]) Waits() waits.Counts {
 
 // Scan visits jobs above a sequence that are Indexed or have no MessageID, in no particular order. It
 // visits at least all up to the sequence that it returns. Those are n or more, unless there are no more.
-// tried is Meta.Tried.
-func (b *Backlog[J]) Scan(after int64, n int, visit func(w Waiting, tried bool)) (upTo int64) {
+// It skips the jobs that wants refuses, but counts them towards n.
+func (b *Backlog[J]) Scan(after int64, n int, wants func(Meta) bool, visit func(Waiting)) (upTo int64) {
 	upTo = math.MaxInt64
 	ids := b.index.After(after, n)
 	for _, id := range ids {
-		m := metaOfIndexed(b.index.Job(id))
-		visit(b.describeIndexed(id), m.Tried())
+		if wants(metaOfIndexed(b.index.Job(id))) {
+			visit(b.describeIndexed(id))
+		}
 	}
 	if len(ids) == n {
 		upTo = b.index.Job(ids[n-1]).Seq
@@ -68,7 +69,9 @@ func (b *Backlog[J]) Scan(after int64, n int, visit func(w Waiting, tried bool))
 	for f, why := range map[*fifo[J]]waits.Reason{&b.held: waits.Recovery, &b.fresh: waits.Slot} {
 		seen := 0
 		for m := range f.packed.after(after) {
-			visit(Waiting{Seq: m.Seq, Wait: why}, m.Tried())
+			if wants(m) {
+				visit(Waiting{Seq: m.Seq, Wait: why})
+			}
 			if seen++; seen == n {
 				upTo = min(upTo, m.Seq)
 				break
@@ -76,8 +79,8 @@ func (b *Backlog[J]) Scan(after int64, n int, visit func(w Waiting, tried bool))
 		}
 	}
 	for seq, e := range b.unnamed {
-		if seq > after {
-			visit(Waiting{Seq: seq, Wait: waits.Slot}, e.Tried())
+		if seq > after && wants(e.Meta) {
+			visit(Waiting{Seq: seq, Wait: waits.Slot})
 		}
 	}
 	return upTo

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -15,6 +16,7 @@ import (
 type Meta struct {
 	Seq  int64 // store sequence
 	Size int32 // payload bytes
+	Type schedule.TypeHash
 	// Attempts counts the tries that failed, Uncounted the deliveries that used no attempt.
 	Attempts, Uncounted int32
 	// Reloaded is set if the job was found in the queue, so it may have been dispatched before.
@@ -85,10 +87,18 @@ func UnixNano(t time.Time) int64 {
 	return max(1, int64(t.Sub(time.Unix(0, 0)))) // Sub saturates
 }
 
+// HashType returns the hash of a job's type. Unlike a table of names, it needs no bound on their number.
+func HashType(name string) schedule.TypeHash {
+	if name == "" || name == cloudevents.DefaultType {
+		return 0
+	}
+	return max(1, schedule.TypeHash(hash32(cloudevents.Clip(name))))
+}
+
 // MetaOfRow describes a job that was loaded from the queue or redriven.
 func MetaOfRow(row queue.Row) Meta {
 	m := Meta{
-		Seq: row.StoreSeq, Size: int32(row.PayloadBytes),
+		Seq: row.StoreSeq, Size: int32(row.PayloadBytes), Type: HashType(row.Type),
 		Attempts: int32(row.Attempts), Uncounted: int32(row.Uncounted), Reloaded: true,
 		Wait: waits.StartTime,
 	}
@@ -105,7 +115,7 @@ func MetaOfRow(row queue.Row) Meta {
 // MetaOfStored describes a job that was just submitted and stored.
 func MetaOfStored(job protocol.Job, result queue.StoreResult) Meta {
 	return Meta{
-		Seq: result.StoreSeq, Size: int32(len(job.Payload)),
+		Seq: result.StoreSeq, Size: int32(len(job.Payload)), Type: HashType(cloudevents.TypeOf(job.Headers)),
 		Reloaded: result.Verdict != protocol.StoredNew, Wait: waits.StartTime,
 	}
 }
@@ -115,6 +125,7 @@ const (
 	flagReloaded = 1 << iota
 	flagRetrying
 	flagCounters
+	flagType
 	flagBits = iota
 )
 
@@ -130,11 +141,17 @@ func (m *Meta) appendTo(buf []byte, prev int64) []byte {
 	if m.Attempts != 0 || m.Uncounted != 0 {
 		word |= flagCounters
 	}
+	if m.Type != 0 {
+		word |= flagType
+	}
 	buf = binary.AppendUvarint(buf, uint64(m.Seq-prev))
 	buf = binary.AppendUvarint(buf, word)
 	if word&flagCounters != 0 {
 		buf = binary.AppendUvarint(buf, uint64(m.Attempts))
 		buf = binary.AppendUvarint(buf, uint64(m.Uncounted))
+	}
+	if word&flagType != 0 {
+		buf = binary.AppendUvarint(buf, uint64(m.Type))
 	}
 	return buf
 }
@@ -153,6 +170,9 @@ func (m *Meta) readFrom(buf []byte, prev int64) []byte {
 	m.Retrying = word&flagRetrying != 0
 	if word&flagCounters != 0 {
 		m.Attempts, m.Uncounted = int32(next()), int32(next())
+	}
+	if word&flagType != 0 {
+		m.Type = schedule.TypeHash(next())
 	}
 	return buf
 }

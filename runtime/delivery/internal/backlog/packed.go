@@ -39,9 +39,14 @@ const packedRunJobs = 256
 // again, and a worker's claim of the lost job must not match the new one. The queue compares the
 // whole id, so a collision is a conflict and never a false confirm.
 func hashID(messageID string) uint16 {
+	sum := hash32(messageID)
+	return uint16(sum ^ sum>>16)
+}
+
+func hash32(text string) uint32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(messageID))
-	return uint16(h.Sum32() ^ h.Sum32()>>16)
+	_, _ = h.Write([]byte(text))
+	return h.Sum32()
 }
 
 // Add packs a job that is newer than every other.

@@ -10,6 +10,9 @@ import (
 // ID names a job while it is in an Index. 0 is no job.
 type ID uint32
 
+// TypeHash stands for a job's type in counts and lists. 0 is the default type.
+type TypeHash uint32
+
 // Job is what an Index keeps of a job.
 type Job struct {
 	Seq int64
@@ -19,6 +22,7 @@ type Job struct {
 	NotBefore, Expires        int64
 	Key                       protocol.KeyHash
 	Size, Attempts, Uncounted int32
+	Type                      TypeHash
 	IDHash                    uint16
 	Priority                  protocol.Priority
 	Wait                      waits.Reason // until NotBefore
@@ -131,7 +135,8 @@ type Index struct {
 	// Trees by Expires.
 	expiring, expired ID
 
-	hold hold
+	hold  hold
+	types side[TypeHash, ID]
 
 	// A flow without Guards leaves all of these empty.
 	tasks  []*task
@@ -207,6 +212,9 @@ func (x *Index) Add(j Job, now int64) ID {
 		size: j.Size, attempts: j.Attempts, uncounted: j.Uncounted, idHash: j.IDHash,
 		priority: j.Priority, history: j.history(), flags: j.flags(), wait: j.Wait,
 	}, j.Place)
+	if j.Type != 0 {
+		*x.types.at(id) = j.Type
+	}
 	x.joinTask(id, j.Guards.Task, j.Guards.Value)
 	x.joinName(id, j.Guards.Name)
 	x.bytes += int64(j.Size)
@@ -249,6 +257,7 @@ func (x *Index) Remove(id ID) {
 	}
 	x.nodes.removePlaced(id)
 	x.guards.remove(id, x.nodes.len())
+	x.types.remove(id, x.nodes.len())
 	x.endEdit(k)
 }
 
@@ -257,7 +266,7 @@ func (x *Index) Job(id ID) Job {
 	n := x.nodes.at(id)
 	j := Job{
 		Seq: n.seq, NotBefore: n.notBefore, Expires: n.expires, Key: x.keys.at(n.key).hash,
-		Size: n.size, Attempts: n.attempts, Uncounted: n.uncounted, IDHash: n.idHash,
+		Size: n.size, Attempts: n.attempts, Uncounted: n.uncounted, Type: x.types.get(id), IDHash: n.idHash,
 		Priority: n.priority, Tried: n.history != untried, Postponed: n.history == postponed,
 		Retrying: n.flags.has(retrying), Reloaded: n.flags.has(reloaded), Wait: n.wait, Guards: x.guardsOf(id),
 	}
