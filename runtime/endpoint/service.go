@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
@@ -379,7 +380,7 @@ func (p *Producer) fromProducer(
 		if m, ok := message.(protocol.Produced); ok {
 			var err error
 			if c.schedule, err = p.scheduleOf(m.Job, owner); err == nil {
-				err = by.CheckChosenID(m.Job.MessageID)
+				err = checkChosenID(by, m.Job)
 			}
 			if err != nil {
 				out.Offer(invalidRefusal(wire.Malformed{Submission: new(m), Err: err}))
@@ -393,4 +394,14 @@ func (p *Producer) fromProducer(
 		return status.Error(codes.Unavailable, "the producer is stopping")
 	}
 	return nil
+}
+
+// checkChosenID also admits the hash of a key of the app, and then removes that key from the job.
+func checkChosenID(by transport.Submitter, job protocol.Job) error {
+	err := by.CheckChosenID(job.MessageID)
+	if err != nil && by.App && jobid.OfApp(job.Headers[jobid.KeyHeader]) == job.MessageID {
+		delete(job.Headers, jobid.KeyHeader)
+		return nil
+	}
+	return err
 }

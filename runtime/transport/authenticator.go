@@ -44,7 +44,7 @@ type Submitter struct {
 }
 
 // AppOwner is the Owner of the flow's app.
-const AppOwner = "%app"
+const AppOwner = jobid.AppScope
 
 // Owner returns the name under which the submitter stores new jobs and batches.
 func (s Submitter) Owner() string {

@@ -3,7 +3,6 @@ package intake
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobid"
@@ -12,26 +11,18 @@ import (
 )
 
 // eventID is the MessageID of a CloudEvent.
-func eventID(source, id string) string { return hashIfLong(jobid.Join(source, id)) }
+func eventID(source, id string) string { return jobid.HashIfLong(jobid.Join(source, id)) }
 
 // keyID is the MessageID of a plain body: keys belong to the scope of who chose them.
 func keyID(scope, key string) string {
-	return hashIfLong(jobid.Separator + scope + jobid.Separator + key)
-}
-
-// appID is the MessageID of a key of the flow's app: the key itself, unless that could be an id of another owner.
-func appID(key string) string {
-	if strings.HasPrefix(key, jobid.Separator) {
-		return jobid.Hash(jobid.Separator + transport.AppOwner + jobid.Separator + key)
-	}
-	return hashIfLong(key)
+	return jobid.HashIfLong(jobid.Separator + scope + jobid.Separator + key)
 }
 
 // ownIDs returns the ids that a caller's key can have. That of its account comes first, because an account
 // that has joined the app keeps its jobs from before.
 func ownIDs(by transport.Submitter, key string) []string {
 	if by.App {
-		return []string{keyID(by.Account(), key), appID(key)}
+		return []string{keyID(by.Account(), key), jobid.OfApp(key)}
 	}
 	return []string{keyID(by.Account(), key)}
 }
@@ -56,19 +47,11 @@ func (i *Intake) useAppIDs(ctx context.Context, from sender, jobs []decoded) {
 func (i *Intake) earlierOrAppID(ctx context.Context, by transport.Submitter, key string) (string, error) {
 	producer, err := i.options.Producer()
 	if err != nil {
-		return appID(key), err
+		return jobid.OfApp(key), err
 	}
 	earlier := keyID(by.Account(), key)
 	if _, err = producer.Lookup(ctx, earlier); !errors.Is(err, endpoint.ErrNotFound) {
 		return earlier, err
 	}
-	return appID(key), nil
-}
-
-// hashIfLong replaces an id that is too long for the protocol by its hash.
-func hashIfLong(id string) string {
-	if len(id) <= protocol.MaxIDBytes {
-		return id
-	}
-	return jobid.Hash(id)
+	return jobid.OfApp(key), nil
 }

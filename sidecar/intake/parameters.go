@@ -123,7 +123,7 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 	}
 	// A plain id of the app must not hide a tenant's own job, and no key may hide a full id.
 	ids := ownIDs(by, name)
-	switch full := hashIfLong(name); {
+	switch full := jobid.HashIfLong(name); {
 	case strings.Contains(name, jobid.Separator):
 		return append([]string{full}, slices.DeleteFunc(ids, func(id string) bool { return id == full })...), nil
 	case by.App:
