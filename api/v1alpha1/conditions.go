@@ -444,6 +444,9 @@ const (
 	// ReasonScheduleStepTooLarge: a step of a cron expression exceeds its field, as in
 	// `*/120` minutes, which runs hourly. Only `workpulling status` shows it.
 	ReasonScheduleStepTooLarge = "ScheduleStepTooLarge"
+	// ReasonOutboxUnread: the flow had an outbox source within the last week and has none now, so
+	// jobs that an app submits in transactions do not run. Only `workpulling status` shows it.
+	ReasonOutboxUnread = "OutboxUnread"
 	// ReasonScheduleHeldUp: a schedule is overdue, because its previous job is unfinished
 	// or the next one cannot be stored.
 	ReasonScheduleHeldUp = "ScheduleHeldUp"

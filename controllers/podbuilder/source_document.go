@@ -61,7 +61,7 @@ func ProducerSources(flow *v1alpha1.WorkPullingFlow, sources []v1alpha1.JobSourc
 	for i := range sources {
 		if s := &sources[i]; s.Namespace == flow.Namespace && s.Spec.Flow == flow.Name {
 			admitted = append(admitted, runtimeconfig.ProducerSource{
-				Name: s.Name, ServiceAccount: SourceServiceAccount(s), Suspended: s.IsSuspended(),
+				Name: s.Name, ServiceAccount: SourceServiceAccount(s), Suspended: s.IsSuspended(), Outbox: s.Type() == v1alpha1.SourcePostgreSQL,
 				MinJobs: int(s.Spec.ReadAhead.MinJobs), MaxJobs: int(s.Spec.ReadAhead.MaxJobs),
 			})
 		}

@@ -28,6 +28,8 @@ type ProducerSource struct {
 	MaxJobs int `json:"maxJobs,omitempty"`
 	// MinJobs is the JobSource's spec.readAhead.minJobs, or 0.
 	MinJobs int `json:"minJobs,omitempty"`
+	// Outbox makes the source part of the flow's app.
+	Outbox bool `json:"outbox,omitempty"`
 }
 
 // Source is the document of a JobSource's pod. Exactly one broker is set. A change is applied
@@ -104,7 +106,7 @@ type JetStreamSource struct {
 
 // PostgreSQLSource is an outbox table. The Secret's key url or uri holds the connection string.
 type PostgreSQLSource struct {
-	// Schema defaults to the connection's search path, and Table to workpulling_outbox.
+	// Schema defaults to the connection's search path. Without either, the table is workpulling_outbox.jobs.
 	Schema string `json:"schema,omitempty"`
 	Table  string `json:"table,omitempty"`
 }

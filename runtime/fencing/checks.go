@@ -61,18 +61,22 @@ func (g *Guard) AuthenticateSubmitter(ctx context.Context, token, verb string) (
 	if (verb == transport.VerbCreate || verb == transport.VerbGet) && g.isProducer(ctx, who) {
 		return transport.Submitter{Subject: who.user.Username, Member: true}, nil
 	}
-	if verb == transport.VerbCreate && g.isSource(who) {
-		return transport.Submitter{Subject: who.user.Username}, nil
+	isSource, isOutbox := g.isSource(who)
+	if verb == transport.VerbCreate && isSource {
+		return transport.Submitter{Subject: who.user.Username, App: isOutbox}, nil
 	}
 	inApp, err := g.authorizer.authorize(ctx, token, verb, who)
 	if err != nil {
 		return transport.Submitter{}, err
 	}
-	return transport.Submitter{Subject: who.user.Username, App: inApp}, nil
+	return transport.Submitter{Subject: who.user.Username, App: inApp || isOutbox}, nil
 }
 
-func (g *Guard) isSource(who identity) bool {
-	return g.options.IsSource != nil && who.isPodIn(g.options.Namespace) && g.options.IsSource(who.serviceAccount)
+func (g *Guard) isSource(who identity) (isSource, isOutbox bool) {
+	if g.options.IsSource == nil || !who.isPodIn(g.options.Namespace) {
+		return false, false
+	}
+	return g.options.IsSource(who.serviceAccount)
 }
 
 func (g *Guard) isProducer(ctx context.Context, who identity) bool {

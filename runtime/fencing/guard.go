@@ -32,8 +32,9 @@ type Options struct {
 	// TrustNamespace reports whether the namespace's pods may now submit without a token. Nil is never.
 	TrustNamespace func() bool
 	// IsSource reports whether a ServiceAccount of the namespace belongs to one of the flow's
-	// JobSources, whose pods may submit without a Role. Nil means that none does.
-	IsSource func(serviceAccount string) bool
+	// JobSources, whose pods may submit without a Role. Nil means that none does. The account of
+	// an outbox is part of the flow's app.
+	IsSource func(serviceAccount string) (isSource, isOutbox bool)
 	// OnPodGone is called for every deleted pod of the namespace.
 	OnPodGone func(podUID string)
 	// OnPodTerminating is called when the deletion of a pod of the namespace begins.

@@ -203,9 +203,11 @@ func newCluster(t *testing.T) *cluster {
 	c.guard = fencing.New(fencing.Options{
 		Namespace: "shop", Flow: "orders", Audience: audience, Clock: c.clock,
 		AllowedServiceAccounts: func() []string { return c.allowed },
-		IsSource:               func(account string) bool { return account == "inbox-source" },
-		OnPodGone:              func(uid string) { c.gone <- uid },
-		OnIncarnationOver:      func(uid, boot, _ string) { c.over <- uid + "/" + boot },
+		IsSource: func(account string) (bool, bool) {
+			return strings.HasSuffix(account, "box-source"), account == "outbox-source"
+		},
+		OnPodGone:         func(uid string) { c.gone <- uid },
+		OnIncarnationOver: func(uid, boot, _ string) { c.over <- uid + "/" + boot },
 	}, clients)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -370,10 +372,14 @@ func TestSourcesMayOnlySubmitWithoutARole(t *testing.T) {
 	c := newCluster(t)
 	c.forbid["create"], c.forbid["get"] = true, true
 	for _, call := range []struct {
-		account, verb string
-		admitted      bool
-	}{{"inbox-source", "create", true}, {"inbox-source", "get", false}, {"app", "create", false}} {
-		if _, err := c.guard.AuthenticateSubmitter(t.Context(), "any/any/"+call.account, call.verb); (err == nil) != call.admitted {
+		account, verb   string
+		admitted, inApp bool
+	}{
+		{"inbox-source", "create", true, false}, {"inbox-source", "get", false, false}, {"app", "create", false, false},
+		{"outbox-source", "create", true, true}, {"outbox-source", "get", false, false},
+	} {
+		who, err := c.guard.AuthenticateSubmitter(t.Context(), "any/any/"+call.account, call.verb)
+		if (err == nil) != call.admitted || who.App != call.inApp {
 			t.Errorf("%+v: %v", call, err)
 		}
 	}

@@ -86,6 +86,7 @@ type member struct {
 type leaderTerm struct {
 	producer  *endpoint.Producer
 	schedules *schedules.Runner
+	outbox    outboxRecord
 	self      fencing.Member
 	// fencedOut is set when another member has taken the queue, which ends the term.
 	fencedOut atomic.Bool

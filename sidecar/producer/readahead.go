@@ -24,6 +24,22 @@ type readAhead struct {
 	// maxJobs is 0 for no limit. limitsKeys says that a key can use only some of the slots.
 	minJobs, maxJobs int
 	limitsKeys       bool
+	// outbox says that own is flowTotals. overtaken counts the jobs that have finished while the source
+	// waited for room in vain.
+	outbox    bool
+	overtaken int
+}
+
+// flowTotals counts every job of the flow as the source's. An outbox's jobs have the app's ids, so
+// nothing tells them from the others.
+func (r readAhead) flowTotals() sourcejobs.Counts {
+	n := r.flow.Jobs
+	unfinished := n.Scheduled + n.Blocked + n.Runnable + n.Running
+	totals := sourcejobs.Counts{Unfinished: unfinished, Timed: unfinished, DeadLetters: int(r.flow.DeadLetters)}
+	if r.limitsKeys {
+		totals.Keyed = unfinished
+	}
+	return totals
 }
 
 // room returns how many more jobs the source may store. If the backlog is full, withCredit is how
@@ -38,8 +54,13 @@ func (r readAhead) room(rate float64) (room, withCredit int) {
 	if share == 0 && r.heldBack() == r.own.Unfinished {
 		share = target
 	}
+	othersWait := waiting > r.own.Unfinished
+	if r.outbox && r.overtaken > 0 { // it gets every second place that becomes free, so that the backlog can still shrink
+		share = max(share, (r.overtaken+1)/2)
+		othersWait = true
+	}
 	switch {
-	case s.BacklogFull && r.hasRunnable() && waiting > r.own.Unfinished:
+	case s.BacklogFull && r.hasRunnable() && othersWait:
 		withCredit = share
 	case s.BacklogFull:
 	case waiting >= target && !r.hasRunnable(): // the broker may have jobs that can start

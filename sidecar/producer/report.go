@@ -46,6 +46,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 		out.ScheduleProblems = scheduled.Problems
 		out.ScheduleWarnings = scheduled.Warnings
 		out.Sources = m.sources.statuses()
+		out.LostOutbox = m.lostOutbox(document)
 		completing := document.BatchCallbacks && m.batchMayComplete(stats) // first, because it becomes a callback
 		callbacks := m.callbackStatus()
 		out.PendingCallbacks, out.CallbackMessage, out.CallbackRemedy = callbacks.Pending, callbacks.Failure, callbacks.Remedy

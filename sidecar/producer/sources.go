@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -124,9 +123,14 @@ func (r *sourceRegistry) latestReport(name string) *protocolv1.SourceStatus {
 
 func (r *sourceRegistry) readAheadOf(name string, stats *endpoint.ProducerStats, tally *sourcejobs.Tally) readAhead {
 	document, source := r.document(), r.configOf(name)
-	return readAhead{
-		flow: stats, own: tally.Of(name), minJobs: source.MinJobs, maxJobs: source.MaxJobs, limitsKeys: document.StrictKeys || document.KeyConcurrency > 0,
+	ahead := readAhead{
+		flow: stats, own: tally.Of(name), outbox: source.Outbox,
+		minJobs: source.MinJobs, maxJobs: source.MaxJobs, limitsKeys: document.StrictKeys || document.KeyConcurrency > 0,
 	}
+	if source.Outbox {
+		ahead.own = ahead.flowTotals()
+	}
+	return ahead
 }
 
 // configOf returns the zero value for a source that the flow does not have.
@@ -165,7 +169,7 @@ func (r *sourceRegistry) paused(stats endpoint.ProducerStats) (reason, message s
 func (r *sourceRegistry) grant(active bool, ahead readAhead, jobs *protocolv1.SourceJobs, now time.Time) *protocolv1.SourceGrant {
 	document, stats := r.document(), ahead.flow
 	grant := &protocolv1.SourceGrant{
-		Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys, Jobs: jobs,
+		Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys, Jobs: jobs, App: ahead.outbox,
 	}
 	grant.PausedReason, grant.PausedMessage = r.paused(*stats)
 	if grant.GetPausedReason() == "" && ahead.own.Incomplete && ahead.maxJobs > 0 {
@@ -236,6 +240,7 @@ func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *proto
 	if err := s.member.queue.countDeadLetters(ctx); err != nil {
 		s.member.log.V(1).Info("The dead letters of sources are not all counted yet", "cause", err.Error())
 	}
+	var finishedBefore uint64
 	for waited := time.Duration(0); ; waited += grantPoll {
 		producer := s.member.producer()
 		if producer == nil {
@@ -246,6 +251,12 @@ func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *proto
 			return nil, err
 		}
 		ahead := sources.readAheadOf(report.GetName(), &stats, s.member.queue.currentTally())
+		switch finished := stats.Confirmed + stats.DeadLettered; {
+		case waited == 0:
+			finishedBefore = finished
+		case waited >= grantWait && finished > finishedBefore:
+			ahead.overtaken = int(finished - finishedBefore)
+		}
 		jobs := ahead.jobs()
 		grant := sources.grant(sources.note(pod, report, jobs), ahead, jobs, time.Now()) //nolint:forbidigo // pacing of sources
 		// An answer with only RoomWithCredit is paced, so that a source which cannot use it does not ask in a loop.
@@ -282,9 +293,13 @@ func clipStatus(s *protocolv1.SourceStatus) *protocolv1.SourceStatus {
 // Sources returns the status of each of the flow's sources. The caller must not change them.
 func (s *Sidecar) Sources() []*protocolv1.SourceStatus { return s.parts.member.sources.statuses() }
 
-// isSourceAccount reports whether a ServiceAccount of the flow's namespace is that of a source.
-func (s *sidecar) isSourceAccount(name string) bool {
-	return slices.ContainsFunc(s.document.Load().Value.Sources, func(source runtimeconfig.ProducerSource) bool {
-		return source.ServiceAccount == name
-	})
+// isSourceAccount reports whether a ServiceAccount of the flow's namespace is that of a source, and of an outbox.
+func (s *sidecar) isSourceAccount(name string) (isSource, isOutbox bool) {
+	for _, source := range s.document.Load().Value.Sources {
+		if source.ServiceAccount == name {
+			isSource = true
+			isOutbox = isOutbox || source.Outbox
+		}
+	}
+	return isSource, isOutbox
 }

@@ -52,6 +52,7 @@ func (m *member) lead(ctx context.Context) {
 	saving.Go(func() { m.watermark.follow(ctx, term.producer, done) })
 	saving.Go(func() { m.sendCallbacks(ctx, term.producer) })
 	saving.Go(func() { term.schedules.Run(ctx) })
+	saving.Go(func() { m.recordOutbox(ctx, term) })
 	lost := m.shared && m.superviseTerm(ctx, term, failed)
 	if m.shared {
 		leave()

@@ -84,7 +84,9 @@ func (p *plan) sourceFiles(s manifest.Source) (map[string][]byte, error) {
 func (p *plan) producerSources(flow manifest.Flow) (sources []runtimeconfig.ProducerSource) {
 	for _, s := range p.set.Sources {
 		if s.Spec.Flow == flow.Name {
-			sources = append(sources, runtimeconfig.ProducerSource{Name: s.Name, MinJobs: int(s.Spec.ReadAhead.MinJobs), MaxJobs: int(s.Spec.ReadAhead.MaxJobs)})
+			sources = append(sources, runtimeconfig.ProducerSource{
+				Name: s.Name, MinJobs: int(s.Spec.ReadAhead.MinJobs), MaxJobs: int(s.Spec.ReadAhead.MaxJobs), Outbox: s.Type() == v1alpha1.SourcePostgreSQL,
+			})
 		}
 	}
 	return sources

@@ -28,6 +28,16 @@ func setAside(s *protocolv1.SourceStatus) Problem {
 	return Warning(v1alpha1.ReasonMessagesSetAside, cause, "remove the cause, or delete the message at the broker")
 }
 
+// lostOutbox sets no condition, because the source may have been removed on purpose.
+func (f Flow) lostOutbox(s *protocolv1.FlowStats) Problem {
+	if s.GetLostOutbox() == "" {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonOutboxUnread, "the flow has had no outbox source since "+s.GetLostOutbox(),
+		"add the JobSource of `workpulling outbox "+f.Name+"` again, or delete the flow from the outbox's table of flows; this warning ends after a week").
+		Causing("jobs that are submitted in transactions do not run")
+}
+
 // SourceJobs returns how many jobs and dead letters of a source the flow holds, or nil if unknown.
 func SourceJobs(s *protocolv1.SourceStatus) *int64 {
 	if s.GetJobs() == nil {

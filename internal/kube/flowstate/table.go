@@ -31,6 +31,7 @@ var table = []row{
 	{reasons: []string{v1alpha1.ReasonJobsStalled}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.stall},
 	{ofSource: Flow.sourceFailure},
 	{ofSource: Flow.ReadAheadBlocked},
+	{find: Flow.lostOutbox},
 	{find: anyFlow(operatorUnreachable)},
 	{reasons: []string{v1alpha1.ReasonVolumeNearlyFull}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.nearlyFull},
 	{reasons: []string{v1alpha1.ReasonConnectionChangeFailed}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.connectionChange},

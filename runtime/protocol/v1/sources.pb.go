@@ -91,8 +91,10 @@ type SourceGrant struct {
 	// the messages that it has credit for, and so shares the backlog like any other submitter.
 	RoomWithCredit int64       `protobuf:"varint,7,opt,name=room_with_credit,json=roomWithCredit,proto3" json:"room_with_credit,omitempty"`
 	Jobs           *SourceJobs `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// app is true if the source's jobs belong to the flow's app. Producers of 0.7 never set it.
+	App           bool `protobuf:"varint,9,opt,name=app,proto3" json:"app,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SourceGrant) Reset() {
@@ -181,6 +183,13 @@ func (x *SourceGrant) GetJobs() *SourceJobs {
 	return nil
 }
 
+func (x *SourceGrant) GetApp() bool {
+	if x != nil {
+		return x.App
+	}
+	return false
+}
+
 var File_protocol_v1_sources_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_sources_proto_rawDesc = "" +
@@ -188,7 +197,7 @@ const file_protocol_v1_sources_proto_rawDesc = "" +
 	"\x19protocol/v1/sources.proto\x12\x0eworkpulling.v1\x1a\x1dprotocol/v1/workpulling.proto\"X\n" +
 	"\fSourceReport\x124\n" +
 	"\x06status\x18\x01 \x01(\v2\x1c.workpulling.v1.SourceStatusR\x06status\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"\xa3\x02\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\"\xb5\x02\n" +
 	"\vSourceGrant\x12\x16\n" +
 	"\x06active\x18\x01 \x01(\bR\x06active\x12\x12\n" +
 	"\x04room\x18\x02 \x01(\x03R\x04room\x12#\n" +
@@ -197,7 +206,8 @@ const file_protocol_v1_sources_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x05 \x01(\x03R\x0fmaxPayloadBytes\x12\x16\n" +
 	"\x06strict\x18\x06 \x01(\bR\x06strict\x12(\n" +
 	"\x10room_with_credit\x18\a \x01(\x03R\x0eroomWithCredit\x12.\n" +
-	"\x04jobs\x18\b \x01(\v2\x1a.workpulling.v1.SourceJobsR\x04jobs2R\n" +
+	"\x04jobs\x18\b \x01(\v2\x1a.workpulling.v1.SourceJobsR\x04jobs\x12\x10\n" +
+	"\x03app\x18\t \x01(\bR\x03app2R\n" +
 	"\aSources\x12G\n" +
 	"\x06Report\x12\x1c.workpulling.v1.SourceReport\x1a\x1b.workpulling.v1.SourceGrant(\x010\x01BCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
 

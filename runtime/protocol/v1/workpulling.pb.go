@@ -4064,7 +4064,10 @@ type FlowStats struct {
 	// limited_tasks are sorted by name.
 	LimitedTasks []*LimitedTask `protobuf:"bytes,117,rep,name=limited_tasks,json=limitedTasks,proto3" json:"limited_tasks,omitempty"`
 	// applies_tasks is set if the workers declare a limit or a failure task.
-	AppliesTasks  bool `protobuf:"varint,118,opt,name=applies_tasks,json=appliesTasks,proto3" json:"applies_tasks,omitempty"`
+	AppliesTasks bool `protobuf:"varint,118,opt,name=applies_tasks,json=appliesTasks,proto3" json:"applies_tasks,omitempty"`
+	// lost_outbox is the last day on which the flow had an outbox source, as in 2026-01-31. It is empty
+	// if the flow has one now, or has had none for a week.
+	LostOutbox    string `protobuf:"bytes,125,opt,name=lost_outbox,json=lostOutbox,proto3" json:"lost_outbox,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4699,6 +4702,13 @@ func (x *FlowStats) GetAppliesTasks() bool {
 		return x.AppliesTasks
 	}
 	return false
+}
+
+func (x *FlowStats) GetLostOutbox() string {
+	if x != nil {
+		return x.LostOutbox
+	}
+	return ""
 }
 
 // HeldStep is the final step of a batch. If it has only a batch, that is gone.
@@ -7052,7 +7062,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\x94\x1e\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xb5\x1e\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7148,7 +7158,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x10incomplete_batch\x18s \x01(\tR\x0fincompleteBatch\x12-\n" +
 	"\x12incomplete_batches\x18t \x01(\x03R\x11incompleteBatches\x12@\n" +
 	"\rlimited_tasks\x18u \x03(\v2\x1b.workpulling.v1.LimitedTaskR\flimitedTasks\x12#\n" +
-	"\rapplies_tasks\x18v \x01(\bR\fappliesTasks\x1aY\n" +
+	"\rapplies_tasks\x18v \x01(\bR\fappliesTasks\x12\x1f\n" +
+	"\vlost_outbox\x18} \x01(\tR\n" +
+	"lostOutbox\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xaf\x01\n" +
