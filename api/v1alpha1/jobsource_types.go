@@ -331,10 +331,11 @@ type PostgreSQLSourceSpec struct {
 	// +kubebuilder:validation:MaxLength=63
 	Schema string `json:"schema,omitempty"`
 
-	// table is the name of the outbox table. Defaults to workpulling_outbox.
+	// table is the name of the outbox table. Without it and schema, the source reads
+	// workpulling_outbox.jobs, or the table workpulling_outbox of release 0.7 if that
+	// has not been moved. With only schema, it reads workpulling_outbox there.
 	//
 	// +optional
-	// +kubebuilder:default=workpulling_outbox
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	Table string `json:"table,omitempty"`

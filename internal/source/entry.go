@@ -1,6 +1,10 @@
 package source
 
-import "github.com/workpulling/workpulling/runtime/protocol"
+import (
+	"fmt"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // entry is one message from its receipt until its StoredAck.
 type entry struct {
@@ -16,6 +20,10 @@ type entry struct {
 	// resubmitted is true if an earlier session may have stored the job, and repeat if an earlier
 	// message has.
 	resubmitted, repeat bool
+	// unique is the name of a job that is submitted with a call of its own, because the stream does not
+	// merge. calling is true during that call.
+	unique  protocol.KeyHash
+	calling bool
 
 	// token is 0 until the job is submitted in the current session, and answered is true once that
 	// session has said Stored.
@@ -51,14 +59,31 @@ func (e *entry) defaultContentType(contentType string) {
 	e.job = protocol.NewEventJob(e.job.MessageID, headersOf(typed), typed.Body)
 }
 
-// avoidConflict changes a job whose id the flow has with other content.
+// avoidConflict changes a job whose id the flow has with other content, or gives it up if the id is the app's.
 func (e *entry) avoidConflict() {
 	if e.untyped != nil { // the message may have been stored before the default was set
 		e.job, e.untyped = *e.untyped, nil
 		return
 	}
+	if e.message.AppKey != "" {
+		e.message.Conflict = true
+		e.invalid = fmt.Sprintf("the flow has the id %.200q with other content; delete the row, or give it another workpulling-id and set its retry_at to NULL",
+			e.message.AppKey)
+		if e.holdsKey() {
+			e.invalid += fmt.Sprintf(". Until then, the later rows of the key %.100q wait", e.key)
+		}
+		return
+	}
 	e.job.MessageID += "+" // another submitter has used the id
 	e.defaultContentType(e.contentType)
+}
+
+// needsSubmission reports whether the job is neither under way nor decided in the current session.
+func (e *entry) needsSubmission() bool {
+	if e.unique != 0 {
+		return !e.calling && !e.stored && e.invalid == ""
+	}
+	return e.token == 0 && e.invalid == ""
 }
 
 // holdsKey reports whether the entry, once decided, is set aside together with the rest of its key.

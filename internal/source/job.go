@@ -8,11 +8,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -42,9 +44,12 @@ func jobOf(source string, m Message, maxPayload int) (protocol.Job, error) {
 // maxReadableID leaves room for the rest of a message id.
 const maxReadableID = 100
 
-// idOf returns <source>|<broker's id>|<hash>. The hash covers the generation and the content, so a
-// reused id with other content is another job, even after the queue has forgotten the first.
+// idOf returns the app's id, or else <source>|<broker's id>|<hash>. The hash covers the generation and the
+// content, so a reused id with other content is another job, even after the queue has forgotten the first.
 func idOf(source string, m Message) string {
+	if m.AppKey != "" {
+		return jobid.OfApp(m.AppKey)
+	}
 	id := m.ID
 	if id == "" {
 		id = rand.Text()
@@ -109,9 +114,31 @@ func headerOf(attribute string) string {
 	return cmp.Or(protocol.OptionOf(protocol.HeaderCloudEvent+name), protocol.HeaderCloudEvent+name)
 }
 
+// appHeadersOf renames and omits nothing, because the job must have the digest of a direct submission.
+func appHeadersOf(m Message) map[string]string {
+	headers := make(map[string]string, len(m.Attributes)+2)
+	maps.Copy(headers, m.Attributes)
+	if m.ContentType != "" {
+		headers[protocol.HeaderContentType] = m.ContentType
+	}
+	if m.Key != "" {
+		headers[protocol.HeaderKey] = m.Key
+	}
+	if unique, err := url.PathUnescape(headers[protocol.HeaderUnique]); err == nil && unique != "" { // as in an HTTP request
+		headers[protocol.HeaderUnique] = unique
+	}
+	if jobid.OfApp(m.AppKey) != m.AppKey {
+		headers[jobid.KeyHeader] = m.AppKey
+	}
+	return headers
+}
+
 // headersOf returns headers within the protocol's limits for any attributes, unless the scheduling
-// options alone exceed them.
+// options alone exceed them or the message has an AppKey.
 func headersOf(m Message) map[string]string {
+	if m.AppKey != "" {
+		return appHeadersOf(m)
+	}
 	type attribute struct{ name, header, value string }
 	attributes := make([]attribute, 0, len(m.Attributes)+1)
 	for name, value := range m.Attributes {

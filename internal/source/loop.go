@@ -80,7 +80,9 @@ func (l *Loop) Run(ctx context.Context) {
 			l.awaitGrant(ctx, grant == nil)
 			continue
 		}
-		err := l.read(ctx, Settings{Strict: grant.GetStrict(), MaxPayload: int(grant.GetMaxPayloadBytes()), NoteConsumer: l.noteConsumer})
+		err := l.read(ctx, Settings{
+			Strict: grant.GetStrict(), MaxPayload: int(grant.GetMaxPayloadBytes()), App: grant.GetApp(), NoteConsumer: l.noteConsumer,
+		})
 		l.state.room(0)
 		if err == nil || errors.Is(err, ErrReopen) || ctx.Err() != nil {
 			continue

@@ -14,7 +14,7 @@ import (
 type Open func(ctx context.Context, settings Settings) (Reader, error)
 
 // Settings are what an adapter needs besides its part of the source's document. The loop opens a
-// new Reader when Strict or MaxPayload changes.
+// new Reader when Strict, MaxPayload or App changes.
 type Settings struct {
 	Files Files
 	Log   logr.Logger
@@ -24,6 +24,9 @@ type Settings struct {
 	Strict bool
 	// MaxPayload is the largest body that can become a job.
 	MaxPayload int
+	// App says that the producer gives the source's jobs to the flow's app. Only then may a message have
+	// an AppKey, and are unique jobs merged.
+	App bool
 	// Standby says that only Depth and Close will be called, because the producer cannot be reached.
 	// Another pod may be reading, so the Reader must create nothing and must not disturb that pod.
 	Standby bool
@@ -51,7 +54,7 @@ const (
 	// RetryAsideAfter is how long a message stays set aside before it is tried again.
 	RetryAsideAfter = 5 * time.Minute
 	// MaxReceiveWait is the longest that Receive may wait for a first message.
-	MaxReceiveWait = 20 * time.Second
+	MaxReceiveWait = 30 * time.Second
 	// MaxBatch is the largest Limit.Messages.
 	MaxBatch = 128
 )
@@ -73,7 +76,8 @@ type Reader interface {
 	// acknowledged or set aside during the call, which is no error.
 	Keep(ctx context.Context, messages []Message) error
 	// SetAside gives up a message that cannot become a job. The message must stay at the broker,
-	// must not be received again for RetryAsideAfter, and must hold up only its own ordered group.
+	// must not be received again for RetryAsideAfter, or ever if it has Conflict, and must hold up only
+	// its own ordered group.
 	// If the message has HoldsKey, no Receive runs during the call, and SetAside also releases the other
 	// held messages with its JobKey, which the loop forgets.
 	SetAside(ctx context.Context, message Message, reason string) error
@@ -98,6 +102,11 @@ type Limit struct {
 type Message struct {
 	// ID is the same in every delivery of the message, or empty if the broker has no such id.
 	ID string
+	// AppKey, if set, is the id that the flow's app gave the job. The job then equals the app's direct
+	// submission: its id derives from AppKey alone, and Attributes are its headers as they are.
+	AppKey string
+	// Conflict is set by the loop if the flow has AppKey with other content.
+	Conflict bool
 	// Generation tells queues apart whose ids could be equal: another queue, or a recreated one.
 	Generation string
 	// HoldsKey says that the broker withholds the later messages of the key while this one is set aside.
@@ -137,6 +146,8 @@ type Depth struct {
 	// CountsAside says that this is all of them, the loop also counts those that it has seen lately.
 	SetAside    int64
 	CountsAside bool
+	// AsideID and AsideReason describe one of those, if the broker keeps the reason.
+	AsideID, AsideReason string
 	// Blocked says why the broker withholds messages that it has. The Reader stays open.
 	Blocked Trouble
 	// Unapplied names a setting of the JobSource that is not in effect. The reading goes on.

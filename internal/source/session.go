@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
@@ -47,6 +49,7 @@ type session struct {
 	results chan func()
 
 	stream            *transport.ProducerStream // nil while there is none
+	client            jobs.Client               // of the stream's producer
 	settling, keeping bool
 	stalled           time.Duration
 	// afterLarge belongs to the call of Receive, and says that the previous one got a large message.
@@ -107,7 +110,7 @@ func (s *session) move(ctx, stop context.Context, files string) {
 	var resume <-chan time.Time
 	for stopped := stop.Done(); ; {
 		grant := s.state.grant()
-		if !grant.GetActive() {
+		if !grant.GetActive() || grant.GetApp() != s.settings.App { // the producer would give what is held another owner
 			return
 		}
 		if grant.GetStrict() != s.settings.Strict || int(grant.GetMaxPayloadBytes()) != s.settings.MaxPayload {
@@ -143,8 +146,12 @@ func (s *session) move(ctx, stop context.Context, files string) {
 
 // advance starts every call that the window allows.
 func (s *session) advance(ctx, receiveCtx context.Context) {
-	if out := s.window.send(); len(out) > 0 && s.stream.Send(out...) != nil {
+	out, calls := s.window.send()
+	if len(out) > 0 && s.stream.Send(out...) != nil {
 		s.stream.Close() // keepStream opens another
+	}
+	for _, e := range calls {
+		s.submitUnique(ctx, e)
 	}
 	if !s.settling { // after send, which frees the key of an entry that was set aside
 		s.settle(ctx, s.window.takeDecided())
@@ -183,6 +190,9 @@ func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 		for i, m := range messages {
 			entries[i] = newEntry(s.Name, m, s.settings.MaxPayload)
 			entries[i].defaultContentType(s.DefaultContentType)
+			if s.settings.App {
+				entries[i].unique = endpoint.UniqueName(entries[i].job, transport.AppOwner)
+			}
 		}
 		if s.afterLarge = slices.ContainsFunc(messages, isLarge); s.afterLarge {
 			freeBuffers()
@@ -301,13 +311,15 @@ func (s *session) keepStream(ctx context.Context) {
 		peer := s.Producer
 		peer.Address = s.state.producerAddress()
 		if stream, err := peer.DialProducer(dial); err == nil {
-			s.post(ctx, func() { s.stream = stream })
+			client := jobs.Dial(peer, jobs.RetryLimits{})
+			s.post(ctx, func() { s.stream, s.client = stream, client })
 			s.readStream(ctx, stream)
 			stream.Close()
 			s.post(ctx, func() {
 				s.stream = nil
 				s.window.restart("")
 			})
+			client.Close()
 		}
 		backoff.Sleep(ctx, redialPause)
 	}

@@ -194,6 +194,9 @@ func (s *state) noteDepth(depth Depth, lasted bool) {
 		}
 	}
 	s.depth = depth
+	if depth.AsideReason != "" {
+		s.asideMessage = describeAside(depth.AsideID, depth.AsideReason)
+	}
 	if !depth.Repeated {
 		s.receivedAtDepth = s.receivedAtMeasurement
 	}
@@ -247,8 +250,12 @@ func (s *state) noteAside(m Message, reason string) {
 	if len(s.aside) < maxRemembered {
 		s.aside[[2]string{m.Generation, m.ID}] = time.Now() //nolint:forbidigo // for a report
 	}
-	s.asideMessage = protocol.ClipReason(fmt.Sprintf("message %.100q cannot become a job: %s", m.ID, reason))
+	s.asideMessage = describeAside(m.ID, reason)
 	signal(s.reportDue)
+}
+
+func describeAside(id, reason string) string {
+	return protocol.ClipReason(fmt.Sprintf("message %.100q cannot become a job: %s", id, reason))
 }
 
 // status returns the source's status. A report leaves out the failures of earlier reports.

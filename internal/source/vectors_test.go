@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The SDKs compute the id of an outbox row's job themselves, and test that with the same file.
+// The SDKs of 0.7 computed these ids themselves, and their apps may have stored them.
 func TestJobIDsOfOutboxRowsNeverChange(t *testing.T) {
 	var rows []struct {
 		Flow, UUID, Key, ContentType, Payload, JobID string

@@ -19,6 +19,8 @@ type window struct {
 	paused bool
 	// receiving is true while a Receive is under way.
 	receiving bool
+	// calling counts the unique jobs that are under way.
+	calling int
 	// conflicts are the acknowledgements of submissions whose id another job has.
 	conflicts []protocol.FromProducer
 }
@@ -86,9 +88,10 @@ func (w *window) storedAck(e *entry) protocol.FromProducer {
 	return protocol.StoredAck{Session: w.session, Token: e.token, MessageID: e.job.MessageID}
 }
 
-// send returns the messages for the producer, and forgets the entries that are finished.
-func (w *window) send() []protocol.FromProducer {
-	out := w.conflicts
+// send returns the messages for the producer and the unique jobs to submit, and forgets the entries
+// that are finished.
+func (w *window) send() (out []protocol.FromProducer, calls []*entry) {
+	out = w.conflicts
 	w.conflicts = nil
 	w.entries = slices.DeleteFunc(w.entries, func(e *entry) bool {
 		if e.settled && e.answered {
@@ -96,30 +99,39 @@ func (w *window) send() []protocol.FromProducer {
 			w.withdraw(e)
 			return true
 		}
-		return e.settled && e.invalid != ""
+		return e.settled && (e.invalid != "" || e.unique != 0)
 	})
-	// The producer may refuse one job and store the next, so a strict key has one job under way.
-	busy := map[string]bool{}
+	// The producer may refuse one job and store the next, so a strict key has one job under way. So has a
+	// unique name, whose last call decides the job's content.
+	busy, busyNames := map[string]bool{}, map[protocol.KeyHash]bool{}
 	for _, e := range w.entries {
-		if e.token == 0 && e.invalid == "" && !w.paused && !busy[e.key] {
+		switch ready := e.needsSubmission() && !w.paused && !busy[e.key]; {
+		case ready && e.unique == 0:
 			if e.token = w.takeToken(); e.token == 0 {
-				break
+				return out, calls
 			}
 			w.byToken[e.token] = e
 			out = append(out, protocol.Produced{Session: w.session, Token: e.token, Job: e.job})
+		case ready && w.session != "" && w.calling < maxUniqueCalls && !busyNames[e.unique]:
+			e.calling = true
+			w.calling++
+			calls = append(calls, e)
 		}
 		if w.strict && e.key != "" && !e.stored {
 			busy[e.key] = true
 		}
+		if e.unique != 0 && !e.stored && e.invalid == "" {
+			busyNames[e.unique] = true
+		}
 	}
-	return out
+	return out, calls
 }
 
 // spareTokens returns how many more messages could be submitted at once.
 func (w *window) spareTokens() int {
 	spare := int(w.upTo-w.used) + len(w.free)
 	for _, e := range w.entries {
-		if e.token == 0 && e.invalid == "" {
+		if e.needsSubmission() {
 			spare--
 		}
 	}

@@ -1,11 +1,14 @@
 package source
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -45,7 +48,7 @@ func TestWindowKeepsOrderAndAcknowledgesInTurn(t *testing.T) {
 				}
 				unconfirmed = append(unconfirmed, d)
 			}
-			for _, message := range w.send() {
+			for _, message := range sent(w) {
 				switch m := message.(type) {
 				case protocol.Produced:
 					unanswered = append(unanswered, m)
@@ -92,7 +95,7 @@ func TestWindowSetsAKeyAsideBetweenReceives(t *testing.T) {
 	bad, healthy := of("a", "large"), of("b", "1")
 	w := &window{strict: true, receiving: true, entries: []*entry{bad, of("a", "2"), healthy}}
 	w.receive(protocol.RequestNext{Session: "s", UpTo: 9})
-	if len(w.takeDecided()) != 0 || len(w.send()) != 1 {
+	if len(w.takeDecided()) != 0 || len(sent(w)) != 1 {
 		t.Fatal("during a Receive, only the healthy key may advance")
 	}
 	w.receiving, w.entries = false, append(w.entries, of("a", "3"))
@@ -100,7 +103,7 @@ func TestWindowSetsAKeyAsideBetweenReceives(t *testing.T) {
 		t.Fatal("the message must be set aside before the next Receive")
 	}
 	bad.settled = true
-	if out := w.send(); len(out) != 0 || !slices.Equal(w.entries, []*entry{healthy}) || !w.mayReceive() {
+	if out := sent(w); len(out) != 0 || !slices.Equal(w.entries, []*entry{healthy}) || !w.mayReceive() {
 		t.Errorf("sent %v and kept %d entries, want to go on with only the healthy one", out, len(w.entries))
 	}
 }
@@ -108,12 +111,49 @@ func TestWindowSetsAKeyAsideBetweenReceives(t *testing.T) {
 func TestWindowRenamesAJobWhoseIDIsTaken(t *testing.T) {
 	w := &window{entries: []*entry{newEntry("inbox", Message{ID: "1"}, 1)}}
 	w.receive(protocol.RequestNext{Session: "s", UpTo: 2})
-	first := w.send()[0].(protocol.Produced)
+	first := sent(w)[0].(protocol.Produced)
 	w.receive(protocol.Stored{Session: "s", Token: first.Token, Verdict: protocol.BodyMismatch})
 	if decided := w.takeDecided(); len(decided) > 0 {
 		t.Fatal("the message was acknowledged, but is not stored")
 	}
-	if again := w.send()[1].(protocol.Produced); again.Job.MessageID == first.Job.MessageID {
+	if again := sent(w)[1].(protocol.Produced); again.Job.MessageID == first.Job.MessageID {
 		t.Errorf("the job was submitted as %s again", again.Job.MessageID)
+	}
+}
+
+func sent(w *window) []protocol.FromProducer {
+	out, _ := w.send()
+	return out
+}
+
+func TestWindowSubmitsUniqueJobsInTheOrderOfTheirNameAndKey(t *testing.T) {
+	w := &window{strict: true}
+	for i, m := range []struct {
+		key  string
+		name protocol.KeyHash
+	}{{"", 1}, {"", 1}, {"a", 2}, {"a", 0}, {"a", 3}} {
+		e := newEntry("inbox", Message{AppKey: fmt.Sprint(i), Key: m.key}, 1)
+		e.unique = m.name
+		w.entries = append(w.entries, e)
+	}
+	w.receive(protocol.RequestNext{Session: "s", UpTo: 9})
+	var rounds []string
+	for _, answer := range []error{errors.New("unavailable"), nil, nil, nil} {
+		w.paused = false
+		out, calls := w.send()
+		var ids string
+		for _, e := range calls {
+			ids += e.job.MessageID
+			w.called(e, answer)
+		}
+		for _, message := range out {
+			m := message.(protocol.Produced)
+			ids += m.Job.MessageID
+			w.receive(protocol.Stored{Session: "s", Token: m.Token, Verdict: protocol.StoredNew})
+		}
+		rounds = append(rounds, ids)
+	}
+	if diff := cmp.Diff([]string{"02", "02", "13", "4"}, rounds); diff != "" {
+		t.Error(diff)
 	}
 }

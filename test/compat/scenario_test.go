@@ -114,7 +114,7 @@ func (s *scenario) play() {
 	for _, f := range s.tasks {
 		taskPools = append(taskPools, s.programs.pool(s.t, f))
 	}
-	r := s.start(slices.Concat(pools, taskPools)...)
+	r := s.start(slices.Concat(pools, taskPools, s.createOutboxes())...)
 	s.leaveOutcomes(r, "early")
 	s.leaveFinishedBatches(r)
 	s.triggerSchedule(r, "finished", confirmed)
@@ -254,20 +254,33 @@ func (s *scenario) triggerSchedule(r *run, name, state string) {
 	}
 }
 
-// leaveOutboxRows lets each SDK insert tasks into a table that no source reads yet.
-func (s *scenario) leaveOutboxRows() {
-	if !s.has(outboxRows) || s.dsn == "" {
-		return
-	}
-	// Only this environment has a driver for PostgreSQL.
-	python := strings.TrimSpace(string(s.runClient([]string{current.path("hack/conda-tool.sh"), absolute(s.t, current.path("sdk/conda-packages-newest.txt"))})))
+// createOutboxes returns the manifests of a source for each SDK's table. From 0.8 on, a source
+// registers its flow there, and the flow's queue records that it had one.
+func (s *scenario) createOutboxes() (manifests []string) {
 	for _, f := range s.tasks {
-		if f.Language == "celery" {
+		if !s.has(outboxRows) || s.dsn == "" || f.Language == "celery" {
 			continue
 		}
 		outbox := []string{s.program, "outbox", f.Name, "--table", f.Name + "_outbox"}
 		f.Outbox = string(s.runClient(outbox))
 		s.execute(string(s.runClient(append(outbox, "--sql"))))
+		manifests = append(manifests, f.outboxManifests(s.dsn)...)
+	}
+	return manifests
+}
+
+func (f *flow) outboxManifests(dsn string) []string {
+	return []string{fmt.Sprintf(secretManifest, f.Name+"-outbox", dsn), "\n" + f.Outbox + "---"}
+}
+
+// leaveOutboxRows lets each SDK insert tasks into a table that no source reads now.
+func (s *scenario) leaveOutboxRows() {
+	for _, f := range s.tasks {
+		if f.Outbox == "" {
+			continue
+		}
+		// Only this environment has a driver for PostgreSQL.
+		python := strings.TrimSpace(string(s.runClient([]string{current.path("hack/conda-tool.sh"), absolute(s.t, current.path("sdk/conda-packages-newest.txt"))})))
 		f.OutboxJobs = strings.Fields(string(s.runClient(s.programs.command(s.t, f.Language, "outbox"), "PATH="+python+":"+os.Getenv("PATH"))))
 	}
 }

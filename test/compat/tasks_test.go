@@ -69,7 +69,7 @@ func TestTasksOfEveryReleaseRun(t *testing.T) {
 		for _, f := range s.flows {
 			manifests = append(manifests, programs.pool(t, f))
 			if f.Outbox != "" {
-				manifests = append(manifests, fmt.Sprintf(secretManifest, f.Name+"-outbox", i.dsn), "\n"+f.Outbox+"---")
+				manifests = append(manifests, f.outboxManifests(i.dsn)...)
 			}
 		}
 		r := i.start(manifests...)

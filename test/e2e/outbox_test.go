@@ -24,7 +24,7 @@ import (
 )
 
 var _ = Describe("The manifests of the command outbox", Label("outbox"), func() {
-	It("keep a killed producer out of an app's requests, and let the app read results but not cancel", func(ctx context.Context) {
+	It("keep a killed producer out of an app's requests, and give the jobs to the app", func(ctx context.Context) {
 		const source = "jobsource/shop"
 		program := GinkgoT().TempDir() + "/app"
 		bash(ctx, `CGO_ENABLED=0 go build -o "$1" ./examples/go-tasks`, program)
@@ -35,10 +35,11 @@ var _ = Describe("The manifests of the command outbox", Label("outbox"), func() 
 			"replicas: 1", "autoscaling: {minReplicas: 0, maxReplicas: 2, scaleDownDelaySeconds: 15}")).To(Succeed())
 
 		By("applying what the command prints")
-		d.exec(ctx, jobs, cliOutput(ctx, "outbox", "shop", "--sql")+"GRANT SELECT, UPDATE, DELETE ON workpulling_outbox TO "+role)
+		d.exec(ctx, jobs, cliOutput(ctx, "outbox", "shop", "--sql")+fmt.Sprintf(`GRANT USAGE ON SCHEMA workpulling_outbox TO %[1]s;
+			GRANT SELECT, UPDATE, DELETE ON workpulling_outbox.jobs TO %[1]s; GRANT SELECT, INSERT ON workpulling_outbox.flows TO %[1]s`, role))
 		Expect(d.Secret(ctx, kubectl, b.namespace, "shop-outbox", "")).To(Succeed())
 		b.change(ctx, "secret/shop-outbox", fmt.Sprintf(`{"stringData":{"url":%q}}`, d.DSN(role, "first")))
-		manifests := cliOutput(ctx, "outbox", "shop", "--app-account", "web")
+		manifests := cliOutput(ctx, "outbox", "shop")
 		Expect(kubectl.Stream(ctx, strings.NewReader(manifests), GinkgoWriter, "-n", b.namespace, "apply", "--warnings-as-errors", "-f", "-")).To(Succeed())
 		b.wait(ctx, source, "Ready")
 		b.wait(ctx, source, "SettingsApplied")
@@ -71,6 +72,10 @@ var _ = Describe("The manifests of the command outbox", Label("outbox"), func() 
 		Eventually(app.rows).WithContext(ctx).Should(BeZero())
 		b.wait(ctx, "workpullingflow/shop", "Ready")
 		b.settled(ctx, "shop")
+		const member = `{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: web},
+  rules: [{apiGroups: [workpulling.dev], resources: [workpullingflows/jobs], verbs: [create, get, share]}]}`
+		Expect(kubectl.Stream(ctx, strings.NewReader("---\n"+member), GinkgoWriter, "-n", b.namespace, "apply", "-f", "-")).To(Succeed())
+		Expect(b.get(ctx, "create", "rolebinding", "web", "--role=web", "--serviceaccount="+b.namespace+":web")).Error().NotTo(HaveOccurred())
 		web := b.outboxClient(ctx, "web")
 		path := func(id string) string { return "jobs/" + url.PathEscape(id) }
 		for id, n := range app.committed {
@@ -80,27 +85,25 @@ var _ = Describe("The manifests of the command outbox", Label("outbox"), func() 
 			web.expect(ctx, http.StatusNotFound, http.MethodGet, path(id))
 		}
 
-		By("refusing to cancel")
+		By("letting only the app cancel")
 		delayed, err := square.Submit(ctx, workpulling.InTx(workpulling.Outbox{Flow: "shop"}, pool.Exec), 1, workpulling.JobOptions{Delay: time.Hour})
 		Expect(err).NotTo(HaveOccurred())
 		Eventually(app.rows).WithContext(ctx).Should(BeZero())
-		web.expect(ctx, http.StatusForbidden, http.MethodDelete, path(delayed.ID))
-		// The command connect adds create, with which an account cancels only the jobs that it owns.
-		Expect(b.get(ctx, "create", "rolebinding", "app", "--clusterrole=workpulling-app", "--serviceaccount="+b.namespace+":connected")).Error().NotTo(HaveOccurred())
-		b.outboxClient(ctx, "connected").expect(ctx, http.StatusForbidden, http.MethodDelete, path(delayed.ID))
+		Expect(b.get(ctx, "create", "rolebinding", "tenant", "--clusterrole=workpulling-app", "--serviceaccount="+b.namespace+":tenant")).Error().NotTo(HaveOccurred())
+		b.outboxClient(ctx, "tenant").expect(ctx, http.StatusForbidden, http.MethodDelete, path(delayed.ID))
 		Expect(web.expect(ctx, http.StatusOK, http.MethodGet, path(delayed.ID))).To(ContainSubstring("scheduled"))
+		web.expect(ctx, http.StatusOK, http.MethodDelete, path(delayed.ID))
 
 		By("reporting rows that the flow cannot take")
 		for i, c := range []struct{ row, cause string }{
 			{`repeat('x', 20000000), NULL`, "spec.payload.maxBytes"},
-			{`'1', '{"workpulling-flow": "mail"}'`, "give each flow its own table"},
+			{`'1', '{"workpulling-flow": "mail"}'`, "is not registered"},
 		} {
-			d.exec(ctx, jobs, "INSERT INTO workpulling_outbox (payload, attributes) VALUES ("+c.row+")")
+			d.exec(ctx, jobs, "INSERT INTO workpulling_outbox.jobs (payload, attributes) VALUES ("+c.row+")")
 			Eventually(b.condition).WithContext(ctx).WithArguments(source, "HasSetAsideMessages").Should(And(HavePrefix("True"), ContainSubstring(c.cause)))
 			Expect(cliOutput(ctx, "status", "shop", "-n", b.namespace)).To(ContainSubstring(c.cause))
 			Expect(app.rows(ctx)).To(Equal(i + 1))
 		}
-		cliOutput(ctx, "jobs", "cancel", "shop", delayed.ID, "--yes", "-n", b.namespace) // it would hold up the flow's deletion
 	}, SpecTimeout(15*time.Minute))
 })
 
@@ -183,6 +186,6 @@ func (a *outboxApp) request(ctx context.Context, n int) {
 
 // rows counts the rows of the outbox.
 func (a *outboxApp) rows(ctx context.Context) (n int, err error) {
-	err = a.pool.QueryRow(ctx, "SELECT count(*) FROM workpulling_outbox").Scan(&n)
+	err = a.pool.QueryRow(ctx, "SELECT count(*) FROM workpulling_outbox.jobs").Scan(&n)
 	return n, err
 }

@@ -67,7 +67,7 @@ func newBed(t *testing.T, queue brokerQueue, strict bool) *bed {
 	b.flow = runtimeconfig.Producer{
 		Namespace: "shop", Flow: flowName, FlowUID: "flow-uid", QueueType: "Local", Intake: runtimeconfig.IntakeOpen,
 		BacklogJobs: 10_000, BacklogBytes: 1 << 30, StrictKeys: strict, DeduplicationSec: 600, PayloadMaxBytes: maxPayload,
-		Sources: []runtimeconfig.ProducerSource{{Name: sourceName}},
+		Sources: []runtimeconfig.ProducerSource{{Name: sourceName, Outbox: d.PostgreSQL != nil}},
 	}
 	b.configure(func(*runtimeconfig.Producer) {})
 	return b

@@ -74,7 +74,7 @@ func TestPostgreSQLOutboxRunsAsPrinted(t *testing.T) {
 	}
 	sql, err := cli("outbox", "shop", "--table", "public.Jobs", "--sql")
 	must(t, err)
-	printed, err := cli("outbox", "shop", "--table", "public.Jobs", "--app-account", "web")
+	printed, err := cli("outbox", "shop", "--table", "public.Jobs")
 	must(t, err)
 	_, secret, _ := strings.Cut(printed, "#   {")
 	secret, _, _ = strings.Cut("{"+secret, "\n")
@@ -98,7 +98,7 @@ func TestPostgreSQLOutboxRunsAsPrinted(t *testing.T) {
 	startProcess(t, nil, program(t, "workpulling"), "run", "-f", file, "--data", data, "--listen", "none")
 	for i, c := range []struct{ row, cause string }{
 		{`repeat('x', 20000000), NULL`, "spec.payload.maxBytes"},
-		{`'1', '{"workpulling-flow": "mail"}'`, `meant for the flow "mail", but the flow "shop" reads this table; give each flow its own table`},
+		{`'1', '{"workpulling-flow": "mail"}'`, `meant for the flow "mail", which is not registered`},
 	} {
 		insert(c.row)
 		g.Eventually(cli, patience, 100*time.Millisecond).WithArguments("status", "shop", "--data", data, "--interval", "0").Should(gomega.ContainSubstring(c.cause))

@@ -70,7 +70,7 @@ func (p *postgreSQL) NewQueue(t *testing.T, _ bool) brokerQueue {
 		Document: runtimeconfig.Source{PostgreSQL: &runtimeconfig.PostgreSQLSource{Schema: "public", Table: tableName}},
 		Secret:   map[string]string{"url": url}, TLS: map[string]string{"ca.crt": p.ca}, EmptyBodies: true,
 		WrongSecret: map[string]string{"url": strings.Replace(url, postgrestest.Password, "wrong", 1)},
-		Create:      exec(strings.ReplaceAll(outbox.Table, "workpulling_outbox", quotedTable)),
+		Create:      exec(outbox.SQL("public", tableName)),
 		Delete:      exec("DROP TABLE " + quotedTable),
 		// Like an app, it writes its own row in the same transaction. That makes a retry harmless.
 		Publish: func(messages []outgoing) error {

@@ -246,6 +246,7 @@ spec:
               postgreSQL:
                 description: postgreSQL reads an outbox table, and deletes each row
                   once it is a job.
+                nullable: true
                 properties:
                   schema:
                     description: schema is the schema of the table. Absent means the
@@ -254,9 +255,10 @@ spec:
                     minLength: 1
                     type: string
                   table:
-                    default: workpulling_outbox
-                    description: table is the name of the outbox table. Defaults to
-                      workpulling_outbox.
+                    description: table is the name of the outbox table. Without it
+                      and schema, the source reads workpulling_outbox.jobs, or the
+                      table workpulling_outbox of release 0.7 if that has not been
+                      moved. With only schema, it reads workpulling_outbox there.
                     maxLength: 63
                     minLength: 1
                     type: string

@@ -8,9 +8,8 @@ metadata:
 spec:
   flow: documents
   readAhead:
-    maxJobs: 1000
-  postgreSQL:
-    table: workpulling_outbox
+    minJobs: 50000
+  postgreSQL: {}
   credentialsSecretRef:
     name: shop-database
     urlKey: uri

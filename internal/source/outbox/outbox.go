@@ -3,8 +3,9 @@
 // Invariants:
 //   - No row is skipped. Each count starts at the oldest row, and Receive starts later only where a
 //     count has found nothing due and no open transaction can add a row.
+//   - A flow is registered only by a source whose producer gives its jobs to the app.
 //   - A row is identified by its random id, because a truncated or restored table repeats positions.
-//   - No lock or transaction is held between calls. Two readers see the same rows in the same
+//   - No lock or transaction is held between calls, or for long by a wait. Two readers see the same rows in the same
 //     order, and the queue stores each row once.
 package outbox
 
@@ -12,7 +13,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	_ "embed" // for Table
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,17 +32,10 @@ import (
 	"github.com/workpulling/workpulling/internal/source"
 )
 
-// Table is the SQL with which users create an outbox.
-//
-//go:embed table.sql
-var Table string
-
-// DefaultTable is the name of the table in Table.
-const DefaultTable = "workpulling_outbox"
-
 const (
-	// flowAttribute is where the SDKs write the flow that a row is meant for.
+	// flowAttribute and idAttribute are where the SDKs write the flow that a row is meant for, and the app's id.
 	flowAttribute = "workpulling-flow"
+	idAttribute   = "workpulling-id"
 	// maxDepth bounds the cost of counting.
 	maxDepth = 100_000
 	// maxExtraBytes bounds a row's key, content type and attributes together.
@@ -51,10 +44,6 @@ const (
 
 // New returns the adapter for a flow's table.
 func New(config runtimeconfig.PostgreSQLSource, flow string) source.Open {
-	table := pgx.Identifier{cmp.Or(config.Table, DefaultTable)}
-	if config.Schema != "" {
-		table = slices.Insert(table, 0, config.Schema)
-	}
 	return func(ctx context.Context, settings source.Settings) (source.Reader, error) {
 		poolConfig, err := configOf(settings.Files)
 		if err != nil {
@@ -64,15 +53,9 @@ func New(config runtimeconfig.PostgreSQLSource, flow string) source.Open {
 		if err != nil {
 			return nil, classify(err)
 		}
-		r := &reader{pool: pool, table: table.Sanitize(), flow: flow, settings: settings, held: map[string]string{}, nextPoll: time.After(0), nextCount: time.After(0)}
-		// A missing right must show before a row is stored that cannot be deleted.
-		if _, err = pool.Exec(ctx, r.sql(deleteRows), nil, nil); err == nil {
-			_, err = pool.Exec(ctx, r.sql(setAside), nil, nil, 0, "")
-		}
-		if err = classify(err); err == nil {
-			_, _, err = r.checkPolicies(ctx)
-		}
-		if err != nil {
+		r := &reader{pool: pool, config: config, flow: flow, settings: settings, held: map[string]string{}}
+		r.nextPoll, r.nextWait, r.nextCount = time.After(0), time.After(0), time.After(0)
+		if err := r.open(ctx); err != nil {
 			r.Close()
 			return nil, err
 		}
@@ -80,17 +63,49 @@ func New(config runtimeconfig.PostgreSQLSource, flow string) source.Open {
 	}
 }
 
+func (r *reader) open(ctx context.Context) (err error) {
+	if r.location, err = r.locate(ctx); err != nil {
+		return err
+	}
+	key, others := "NULL::text", "'{}'::text[]"
+	if r.settings.Strict {
+		key = rowKey
+	}
+	if r.registry != "" {
+		others = "ARRAY(SELECT name FROM " + r.registry + " WHERE name <> " + literal(r.flow) + ")"
+	}
+	r.sql = strings.NewReplacer("{key}", key, "{others}", others, "{table}", r.table, "{registry}", r.registry).Replace
+	// A missing right must show before a row is stored that cannot be deleted.
+	if _, err = r.pool.Exec(ctx, r.sql(deleteRows), nil, nil); err == nil {
+		_, err = r.pool.Exec(ctx, r.sql(setAside), nil, nil, 0, "", false)
+	}
+	if err != nil {
+		return classify(err)
+	}
+	if _, _, err = r.checkPolicies(ctx); err != nil {
+		return err
+	}
+	return r.register(ctx)
+}
+
 type reader struct {
+	location
 	pool     *pgxpool.Pool
-	table    string // quoted
+	config   runtimeconfig.PostgreSQLSource
 	flow     string
 	settings source.Settings
+	// sql fills in the placeholders of a statement.
+	sql func(statement string) string
 
 	// These belong to Receive.
-	pollCost cost
-	idle     time.Duration // the sum of the delays since the last row
-	nextPoll <-chan time.Time
-	// These belong to Depth.
+	pollCost           cost
+	idle               time.Duration // the sum of the delays and waits since the last row
+	nextPoll, nextWait <-chan time.Time
+	// quiet says that the last wait has run out, which makes a poll needless.
+	quiet bool
+
+	// measuring guards the counts. A wait holds it too, so that Depth causes no traffic meanwhile.
+	measuring sync.Mutex
 	countCost cost
 	nextCount <-chan time.Time
 	counted   count
@@ -98,12 +113,9 @@ type reader struct {
 	mu   sync.Mutex
 	held map[string]string // the strict key, by id
 	mark watermark
-	// missed counts the calls of Depth since the last row that suggest hidden rows.
+	// depth is the latest measurement, and missed counts those since the last row that suggest hidden rows.
+	depth  source.Depth
 	missed int
-}
-
-func (r *reader) sql(statement string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(statement, "{key}", rowKey), "{table}", r.table)
 }
 
 // scan runs selectRows or countRows, and records the server's time, which leaves out the network's.
@@ -111,7 +123,7 @@ func (r *reader) scan(ctx context.Context, query string, took *cost, read func(p
 	var batch pgx.Batch
 	// The planner overestimates rowKey, and would compile each query for longer than it runs.
 	batch.Queue(`SELECT set_config('jit', 'off', true)`)
-	batch.Queue(r.sql(query), append([]any{r.heldIDs(), r.settings.Strict, r.table}, more...)...).Query(read)
+	batch.Queue(r.sql(query), append([]any{r.heldIDs(), r.table}, more...)...).Query(read)
 	batch.Queue(`SELECT clock_timestamp() - now()`).QueryRow(func(row pgx.Row) error {
 		took[1] = took[0]
 		return row.Scan(&took[0])
@@ -136,15 +148,23 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		messages, err := r.poll(ctx, limit)
-		if err != nil || len(messages) > 0 {
-			r.nextPoll, r.pollCost, r.idle = time.After(0), cost{}, 0 // only polls that find nothing back off
-			if len(messages) == 1 && len(messages[0].Body) > limit.Bytes {
-				r.pool.Reset() // a connection keeps the buffer of its last row
+		if !r.quiet {
+			messages, err := r.poll(ctx, limit)
+			if err != nil || len(messages) > 0 {
+				r.nextPoll, r.nextWait = time.After(0), time.After(0)
+				r.pollCost, r.idle = cost{}, 0 // only polls that find nothing back off
+				if len(messages) == 1 && len(messages[0].Body) > limit.Bytes {
+					r.pool.Reset() // a connection keeps the buffer of its last row
+				}
+				return messages, err
 			}
-			return messages, err
 		}
+		r.quiet = false
 		delay := pollDelay(r.idle, r.pollCost)
+		if r.mayWait() && fired(r.nextWait) {
+			r.nextPoll, r.nextWait = time.After(0), time.After(delay) // bounds the rate of waits that end for nothing
+			return nil, r.wait(ctx)
+		}
 		r.nextPoll, r.idle = time.After(delay), r.idle+delay
 	}
 }
@@ -152,9 +172,9 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 // poll returns the first rows that are due, and holds them.
 func (r *reader) poll(ctx context.Context, limit source.Limit) (messages []source.Message, err error) {
 	mark := r.watermark()
-	current := mark.version
+	current, shared := mark.version, false
 	err = r.scan(ctx, selectRows, &r.pollCost, func(rows pgx.Rows) (err error) {
-		messages, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (source.Message, error) { return scanMessage(row, &current) })
+		messages, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (source.Message, error) { return scanMessage(row, &current, &shared) })
 		return err
 	}, limit.Messages, limit.Bytes, r.settings.MaxPayload, maxExtraBytes, cmp.Or(mark.start, math.MinInt64))
 	if err != nil {
@@ -167,15 +187,31 @@ func (r *reader) poll(ctx context.Context, limit source.Limit) (messages []sourc
 		return nil, nil
 	}
 	for i, m := range messages {
-		if flow := m.Attributes[flowAttribute]; flow != "" && flow != r.flow {
-			messages[i].Invalid = fmt.Errorf("it is meant for the flow %.40q, but the flow %q reads this table; give each flow its own table", flow, r.flow)
+		messages[i].Invalid = r.checkRow(m, shared)
+		if key := m.Attributes[idAttribute]; key != "" {
+			messages[i].AppKey = key
+			delete(m.Attributes, idAttribute)
+			delete(m.Attributes, flowAttribute)
 		}
 		r.held[m.ID], r.mark.seen, r.missed = "", max(r.mark.seen, positionOf(m)), 0
 		if r.settings.Strict {
-			r.held[m.ID], messages[i].HoldsKey = m.JobKey(), true
+			r.held[m.ID], messages[i].HoldsKey = messages[i].JobKey(), true
 		}
 	}
 	return messages, nil
+}
+
+// checkRow returns why a row must not become a job of this flow.
+func (r *reader) checkRow(m source.Message, shared bool) error {
+	switch flow := m.Attributes[flowAttribute]; {
+	case flow != "" && flow != r.flow:
+		return fmt.Errorf("it is meant for the flow %.40q, which is not registered for this table; run the SQL of `workpulling outbox`, and give that flow a JobSource", flow)
+	case flow == "" && shared:
+		return fmt.Errorf("it names no flow, and %s lists several; give it the attribute %s, or delete the flows that are gone from that table", r.registry, flowAttribute)
+	case m.Attributes[idAttribute] != "" && !r.settings.App:
+		return fmt.Errorf("it has the attribute %s, which needs a producer of 0.8 or later; update the flow's producers", idAttribute)
+	}
+	return nil
 }
 
 func (r *reader) watermark() watermark {
@@ -184,10 +220,10 @@ func (r *reader) watermark() watermark {
 	return r.mark
 }
 
-func scanMessage(row pgx.CollectableRow, version *string) (m source.Message, err error) {
+func scanMessage(row pgx.CollectableRow, version *string, shared *bool) (m source.Message, err error) {
 	var position int64
 	var contentType, key, attributes []byte
-	if err := row.Scan(version, &position, &m.ID, &m.OmittedBytes, &m.Body, &contentType, &key, &attributes); err != nil {
+	if err := row.Scan(version, shared, &position, &m.ID, &m.OmittedBytes, &m.Body, &contentType, &key, &attributes); err != nil {
 		return m, fmt.Errorf("%w: give the table the documented columns: %w", source.ErrMisconfigured, err)
 	}
 	m.Handle, m.ContentType, m.Key, m.Attributes = strconv.FormatInt(position, 10), string(contentType), string(key), attributesOf(attributes)
@@ -238,7 +274,7 @@ func (*reader) Keep(context.Context, []source.Message) error { return nil }
 
 // SetAside implements source.Reader.
 func (r *reader) SetAside(ctx context.Context, m source.Message, reason string) error {
-	if err := r.change(ctx, setAside, []source.Message{m}, source.RetryAsideAfter.Seconds(), reason); err != nil {
+	if err := r.change(ctx, setAside, []source.Message{m}, source.RetryAsideAfter.Seconds(), reason, m.Conflict); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -248,25 +284,38 @@ func (r *reader) SetAside(ctx context.Context, m source.Message, reason string) 
 	return nil
 }
 
-// Depth implements source.Reader. While a slow count backs off, it repeats the last result.
+// Depth implements source.Reader. During a wait, and while a slow count backs off, it repeats the last result.
 func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
+	if r.measuring.TryLock() {
+		defer r.measuring.Unlock()
+		return r.measure(ctx)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	depth := r.depth
+	depth.Repeated = true
+	return depth, nil
+}
+
+func (r *reader) measure(ctx context.Context) (source.Depth, error) {
+	if err := r.checkLocation(ctx); err != nil {
+		return source.Depth{}, err
+	}
 	filtered, rows, err := r.checkPolicies(ctx)
 	if err != nil {
 		return source.Depth{}, err
 	}
-	repeated := false
-	select {
-	case <-r.nextCount:
+	repeated := !fired(r.nextCount)
+	if !repeated {
 		err = r.count(ctx, filtered)
 		r.nextCount = time.After(min(r.countCost.backoff(), maxCountBackoff))
-	default:
-		repeated = true
 	}
 	depth := source.Depth{Known: true, CountsAside: true, Waiting: r.counted.waiting, Repeated: repeated, SetAside: r.counted.aside}
+	depth.AsideID, depth.AsideReason, depth.Unapplied = r.counted.asideID, r.counted.asideReason, r.unread()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.missed++
-	if !filtered || rows == 0 || depth.Waiting+depth.SetAside > 0 || len(r.held) > 0 {
+	if !filtered || rows == 0 || r.counted.shared || depth.Waiting+depth.SetAside > 0 || len(r.held) > 0 {
 		r.missed = 0
 	}
 	if r.missed >= hiddenAfter {
@@ -275,6 +324,7 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 			Remedy: r.policyRemedy() + ", or run ANALYZE if the table is empty",
 		}
 	}
+	r.depth = depth
 	return depth, err
 }
 
@@ -290,7 +340,7 @@ func (r *reader) count(ctx context.Context, filtered bool) error {
 	}
 	c := &r.counted
 	if err := r.scan(ctx, countRows, &r.countCost, func(rows pgx.Rows) error {
-		_, err := pgx.ForEachRow(rows, []any{&c.version, &c.waiting, &c.aside, &c.first, &c.last}, func() error { return nil })
+		_, err := pgx.ForEachRow(rows, []any{&c.version, &c.shared, &c.waiting, &c.aside, &c.first, &c.last, &c.asideID, &c.asideReason}, func() error { return nil })
 		return err
 	}, maxDepth); err != nil {
 		return err

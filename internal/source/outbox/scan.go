@@ -26,8 +26,7 @@ func (c cost) backoff() time.Duration {
 	return 0
 }
 
-// An empty table is polled at growing intervals. LISTEN would need a trigger, which serializes the
-// app's commits, and does not work through a transaction pooler.
+// An empty table is polled at growing intervals while the reader cannot wait in the server.
 const (
 	minPollDelay = 5 * time.Millisecond
 	// maxPollDelay keeps an idle outbox within the traffic quotas of hosted databases.
@@ -43,8 +42,12 @@ func pollDelay(idle time.Duration, polls cost) time.Duration {
 
 // count is the result of a scan from the oldest row.
 type count struct {
-	version        string
+	version string
+	// shared says that other flows are registered.
+	shared         bool
 	waiting, aside int64
+	// asideID and asideReason are those of the last row that is set aside.
+	asideID, asideReason string
 	// first is the position of the first row that is due, even if the reader holds it, or else the
 	// largest integer. last is that of the last row, or 0.
 	first, last int64

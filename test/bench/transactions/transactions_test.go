@@ -101,7 +101,7 @@ func connect(b *testing.B, url string) *pgxpool.Pool {
 func startFlow(b *testing.B, url string) system {
 	b.Helper()
 	pool, dir := connect(b, url), b.TempDir()
-	_, err := pool.Exec(b.Context(), outbox.Table)
+	_, err := pool.Exec(b.Context(), outbox.SQL("", ""))
 	must(b, err)
 	file, data := filepath.Join(dir, "flow.yaml"), filepath.Join(dir, "d")
 	must(b, os.WriteFile(file, fmt.Appendf(nil, manifests, slots, os.Args[0], url), 0o600))

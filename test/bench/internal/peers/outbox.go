@@ -44,7 +44,7 @@ func (*Outbox) Serve(ctx context.Context, s *trial.Stage, _ string) (func() erro
 	pool, err := openPool(ctx, s)
 	if err == nil {
 		defer pool.Close()
-		_, err = pool.Exec(ctx, strings.Replace(outbox.Table, "text NOT NULL", "bytea NOT NULL", 1))
+		_, err = pool.Exec(ctx, strings.Replace(outbox.SQL("", ""), "text NOT NULL", "bytea NOT NULL", 1))
 	}
 	if err != nil {
 		return nil, errors.Join(err, stop())
@@ -81,7 +81,7 @@ func (o outboxSubmitter) Submit(ctx context.Context, jobs []trial.Job) error {
 	for i, job := range jobs {
 		payloads[i] = job.Payload
 	}
-	_, err := o.pool.Exec(ctx, "INSERT INTO workpulling_outbox (payload) SELECT unnest($1::bytea[])", payloads)
+	_, err := o.pool.Exec(ctx, "INSERT INTO workpulling_outbox.jobs (payload) SELECT unnest($1::bytea[])", payloads)
 	return err
 }
 
@@ -120,8 +120,8 @@ func (*Outbox) Consume(ctx context.Context, s *trial.Stage, _ int, handle func([
 
 func takeRows(ctx context.Context, pool *pgxpool.Pool, handle func([]byte)) (taken int, err error) {
 	err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-		rows, _ := tx.Query(ctx, `DELETE FROM workpulling_outbox WHERE position = ANY (ARRAY (
-			SELECT position FROM workpulling_outbox ORDER BY position LIMIT $1 FOR UPDATE SKIP LOCKED)) RETURNING payload`, outboxBatch)
+		rows, _ := tx.Query(ctx, `DELETE FROM workpulling_outbox.jobs WHERE position = ANY (ARRAY (
+			SELECT position FROM workpulling_outbox.jobs ORDER BY position LIMIT $1 FOR UPDATE SKIP LOCKED)) RETURNING payload`, outboxBatch)
 		payloads, err := pgx.CollectRows(rows, pgx.RowTo[[]byte])
 		for _, payload := range payloads {
 			handle(payload)
