@@ -17,7 +17,7 @@ func TestTheObjectsThatHoldOnlyDefaults(t *testing.T) {
 		got = append(got, strings.Join(object.path[1:], "."))
 	}
 	slices.Sort(got)
-	want := []string{"handler.http", "handler.stream", "keys", "postgreSQL", "queue.local", "results", "runtime.resources", "scaleToZero"}
+	want := []string{"handler.http", "handler.stream", "keys", "queue.local", "results", "runtime.resources", "scaleToZero"}
 	if diff := cmp.Diff(want, slices.Compact(got)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
