@@ -39,7 +39,7 @@ func TestRunExplainsAFailingJob(t *testing.T) {
 	testkit.Eventually(t, "the output and the look-up name the failure", func() bool {
 		_, job, _ := b.call(t.Context(), http.MethodGet, "jobs/jobs/k", "", "")
 		return strings.Contains(string(job), `is a directory","worker":"jobs-0"`) &&
-			strings.Contains(b.said(), "jobs: job |local|k failed on jobs-0, attempt 1: the handler answered 500")
+			strings.Contains(b.said(), "jobs: job k failed on jobs-0, attempt 1: the handler answered 500")
 	})
 	if strings.Contains(b.said(), "is a directory") {
 		t.Error("the handler's response was logged")

@@ -48,7 +48,7 @@ func TestABlockedBatchNamesTheCauseUntilItsKeyIsRedriven(t *testing.T) {
 	s.prints("batches status jobs zenith --wait", 0, `3: 3 succeeded`)
 	s.prints("dead-letters list jobs --jobs", 0, `^ID.*\nlocal\|acme-2 .*\n$`)
 	s.prints("jobs list jobs --state succeeded --key acme", 0, `^ID.*\nlocal\|acme-1 +succeeded .*\n$`)
-	s.prints("jobs get jobs acme-1", 0, `State: +succeeded`, `Batch: +local\|acme`)
+	s.prints("jobs get jobs acme-1", 0, `State: +succeeded`, `Batch: +%app\|acme`)
 
 	s.prints("suspend jobs", 0)
 	s.Eventually(func() string { return s.batch("free").Blocked }).Should(gomega.ContainSubstring("suspended"))

@@ -28,7 +28,7 @@ func TestBatchFromItsFileToItsResults(t *testing.T) {
 	s.prints("submit jobs --delay 1h --no-batch --batch-id plain "+files, 0, `^2 new`)
 	s.prints("submit jobs --delay 1h --batch-id a|b "+files, 0, `keeps no record of this batch`, `2 new`)
 	s.prints("submit jobs --batch-id none --lines "+s.file("empty", ""), 0, `No batch was made, because there is no job`)
-	s.prints("batches list jobs", 0, `AGE\nlocal\|`+name+` +running +2 +2 unfinished +\w+\nlocal\|may +complete +3 +3 succeeded +\w+\n$`)
+	s.prints("batches list jobs", 0, `AGE\n%app\|`+name+` +running +2 +2 unfinished +\w+\n%app\|may +complete +3 +3 succeeded +\w+\n$`)
 	s.prints("batches results jobs "+name, exitFailed, `2 unfinished; add --wait`)
 	s.prints("jobs list jobs --batch-id "+name, 0, `^ID.*\n(.* scheduled .*\n){2}$`)
 	s.prints("jobs cancel jobs --dry-run --batch-id "+name, 0, `Would cancel 2 jobs`)

@@ -13,7 +13,7 @@ import (
 	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
-// fanOut submits a batch of lines, and its final step "|then|local|<batch>".
+// fanOut submits a batch of lines, and its final step "|then|%app|<batch>".
 func (s *steered) fanOut(batch, flags, lines, stepPayload string) {
 	s.t.Helper()
 	s.prints("submit jobs --batch-id "+batch+" "+flags+" --lines "+s.file(batch, lines), 0)
@@ -32,7 +32,7 @@ func TestHeldStepsAreShownReleasedAndCancelled(t *testing.T) {
 	s.fanOut("later", "--delay 1h", "ok\n", "ok")
 	for _, batch := range []string{"may", "june", "july"} {
 		s.fanOut(batch, "", "ok\nbad\n", "ok")
-		s.prints("batches status jobs --wait "+batch, exitDeadLetters, `State: +held\n`, `Final step: +\|then\|local\|`+batch,
+		s.prints("batches status jobs --wait "+batch, exitDeadLetters, `State: +held\n`, `Final step: +\|then\|%app\|`+batch,
 			`Step state: +held by local\|`+batch+`-2 \(dead-lettered\)`, `final step: held`)
 	}
 	s.prints("batches list jobs", 0, `may +held .* held by local\|may-2`, `later +running .* waiting\n`)
@@ -40,10 +40,10 @@ func TestHeldStepsAreShownReleasedAndCancelled(t *testing.T) {
 	s.until("jobs list jobs --state held", `^ID.*\n(\|then\|.*-2.*\n){3}$`)
 	s.prints("jobs list jobs --state held --batch-id may", exitFailed, `not among a batch's jobs`)
 
-	s.prints("jobs retry jobs |then|local|may", 0, `may +released`, `without the results`)
+	s.prints("jobs retry jobs |then|%app|may", 0, `may +released`, `without the results`)
 	s.prints("batches status jobs may --wait", exitDeadLetters, `State: +complete`, `Step state: +succeeded`)
-	s.prints("jobs retry jobs |then|local|may", exitFailed, `would belong to no batch`)
-	s.prints("jobs cancel jobs --state held --id-prefix |then|local|july --yes", 0, `includes 1 final step`, `Cancelled 1 job\.`)
+	s.prints("jobs retry jobs |then|%app|may", exitFailed, `would belong to no batch`)
+	s.prints("jobs cancel jobs --state held --id-prefix |then|%app|july --yes", 0, `includes 1 final step`, `Cancelled 1 job\.`)
 	s.prints("jobs retry jobs --state held --dry-run", 0, `Would release 1 final step\. .*without the results`)
 	s.prints("jobs retry jobs --state held", exitUsage, `without the results.*\(now 1\)\? Add --yes`)
 	s.prints("jobs retry jobs --state held --yes", 0, `^Released 1 final step\.\n$`)
@@ -75,12 +75,12 @@ func TestWaitingForABatchIncludesItsFinalStep(t *testing.T) {
 	s := startSteered(t)
 	s.fanOut("slow", "", "ok\n", "hold")
 	s.until("batches status jobs slow", `State: +finishing`)
-	s.prints("jobs cancel jobs |then|local|slow --yes", 0)
+	s.prints("jobs cancel jobs |then|%app|slow --yes", 0)
 	s.prints("batches status jobs slow --wait", exitDeadLetters, `1 succeeded; final step: cancelled`)
 
 	s.fanOut("may", "", "ok\n", "bad")
 	s.prints("batches status jobs may --wait", exitDeadLetters, `State: +held`, `final step: dead-lettered`)
 	must(os.WriteFile(filepath.Join(s.results, "fixed"), nil, 0o600))
-	s.prints("jobs retry jobs |then|local|may", 0, `redriven`)
+	s.prints("jobs retry jobs |then|%app|may", 0, `redriven`)
 	s.prints("batches status jobs may --wait", 0, `State: +complete`, `Step state: +succeeded`)
 }

@@ -40,7 +40,7 @@ func TestACommandEndsWithAKilledRunAndResumesFromItsCheckpoint(t *testing.T) {
 	b.allGone(b.pids())
 
 	b.start()
-	b.confirmed("jobs", "%7Clocal%7C1")
+	b.confirmed("jobs", "1")
 	b.signal(syscall.SIGTERM)
 	if code := b.wait(); code != 0 {
 		t.Errorf("ended with %d", code)

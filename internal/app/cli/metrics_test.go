@@ -53,7 +53,7 @@ func TestRunServesTheMetricsOfACluster(t *testing.T) {
 	b := newBench(t, strings.Replace(fmt.Sprintf(manifests, "Local"), "spec:\n", withProblem, 1))
 	b.start(b.ourApp(appPosted)...)
 	b.submit("jobs", "1", "payload")
-	b.confirmed("jobs", "%7Clocal%7C1")
+	b.confirmed("jobs", "1")
 
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://run/metrics", http.NoBody)
 	if err != nil {

@@ -122,7 +122,7 @@ func TestAProducingAppWithoutACommand(t *testing.T) {
 	b, _ := newProducingBench(t)
 	b.start(b.ourApp(appPosted)...)
 	id := b.submit("jobs", "1", "payload")
-	b.confirmed("jobs", "%7Clocal%7C1")
+	b.confirmed("jobs", "1")
 	if got := handled(b.results); !slices.Equal(got, []string{id}) {
 		t.Errorf("handled %q", got)
 	}

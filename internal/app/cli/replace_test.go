@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -54,7 +55,7 @@ func TestRunReplacesAWorkerAtItsLimitOfJobs(t *testing.T) {
 		b.submit("jobs", fmt.Sprint(i), "true")
 	}
 	for i := range 7 {
-		b.confirmed("jobs", fmt.Sprint("%7Clocal%7C", i))
+		b.confirmed("jobs", strconv.Itoa(i))
 	}
 	if diff := cmp.Diff([]int{3, 3, 1}, b.jobsOfEachApp()); diff != "" {
 		t.Errorf("jobs of each app (-want +got):\n%s", diff)
@@ -77,7 +78,7 @@ func TestRunFinishesRunningJobsBeforeItReplacesAWorker(t *testing.T) {
 	})
 	must(os.WriteFile(filepath.Join(b.results, "go"), nil, 0o600))
 	for _, key := range []string{"long", "asks", "next"} {
-		b.confirmed("jobs", "%7Clocal%7C"+key)
+		b.confirmed("jobs", key)
 	}
 	if diff := cmp.Diff([]int{2, 1}, b.jobsOfEachApp()); diff != "" {
 		t.Errorf("jobs of each app (-want +got):\n%s", diff)
@@ -92,7 +93,7 @@ func TestAReplacementCutsAJobOffAtTheDrainTimeoutWithoutUsingAnAttempt(t *testin
 	b.submit("jobs", "long", "test -e waiting || { touch waiting; sleep 600; }")
 	testkit.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
 	b.submit("jobs", "asks", "workpulling-job replace-worker")
-	b.confirmed("jobs", "%7Clocal%7Clong")
+	b.confirmed("jobs", "long")
 	if diff := cmp.Diff([]int{2, 1}, b.jobsOfEachApp()); diff != "" {
 		t.Errorf("jobs of each app (-want +got):\n%s", diff)
 	}

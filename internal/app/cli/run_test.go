@@ -226,7 +226,7 @@ func losesNothing(b *bench, arguments ...string) {
 	b.start(arguments...)
 	submitters.Wait()
 	for i := range jobs {
-		b.confirmed("jobs", "%7Clocal%7C"+strconv.Itoa(i))
+		b.confirmed("jobs", strconv.Itoa(i))
 	}
 	slices.Sort(ids)
 	if diff := cmp.Diff(ids, handled(b.results)); diff != "" {
@@ -315,7 +315,7 @@ func TestAnAppWithStreams(t *testing.T) {
 		ids = append(ids, b.submit("jobs", strconv.Itoa(i), "payload"))
 	}
 	for i := range 20 {
-		b.confirmed("jobs", "%7Clocal%7C"+strconv.Itoa(i))
+		b.confirmed("jobs", strconv.Itoa(i))
 	}
 	slices.Sort(ids)
 	if diff := cmp.Diff(ids, handled(b.results)); diff != "" {
@@ -385,7 +385,7 @@ func TestARunInProcess(t *testing.T) {
 		})
 	}()
 	id := b.submit("jobs", "1", "payload")
-	b.confirmed("jobs", "%7Clocal%7C1")
+	b.confirmed("jobs", "1")
 	if got := handled(b.results); !slices.Equal(got, []string{id}) {
 		t.Errorf("handled %q, want %q", got, id)
 	}

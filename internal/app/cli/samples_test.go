@@ -71,7 +71,7 @@ func counted(t *testing.T, file string) (ids []string) {
 		if err := json.Unmarshal([]byte(line), &result); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
-		if _, number, _ := strings.Cut(strings.TrimPrefix(result.ID, "|"), "|"); number != strconv.Itoa(result.Words) {
+		if result.ID != strconv.Itoa(result.Words) {
 			t.Errorf("job %s has %d words", result.ID, result.Words)
 		}
 		if !strings.HasPrefix(result.Worker, "words-") {

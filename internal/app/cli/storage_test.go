@@ -134,7 +134,7 @@ func TestRunRefusesAQueueTypeThatStrandsJobs(t *testing.T) {
 	setType("Memory")
 	b.fails("its Local queue may still hold jobs")
 	setType("Local")
-	b.finishes([]string{"|local|a", "|local|b"})
+	b.finishes([]string{"a", "b"})
 	b.kill()
 	setType("Memory")
 	b.start(b.ourApp(appPosted)...)

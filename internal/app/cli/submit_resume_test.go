@@ -116,9 +116,9 @@ func TestReplacingFindsTheFirstRunOrRefuses(t *testing.T) {
 
 	for name, advice := range map[string]string{"may": `may`, "2030/may": `2030/may`, "a;b": `'a;b'`} {
 		s.prints(submit+first+" --batch-id "+name, 0)
-		s.prints(submit+first+" --batch-id local|"+name, exitUsage, `Give --batch-id `+advice)
+		s.prints(submit+first+" --batch-id %app|"+name, exitUsage, `Give --batch-id `+advice)
 	}
-	s.prints(submit+first+" --batch-id local|unused", 0, `1 new`)
+	s.prints(submit+first+" --batch-id %app|unused", 0, `1 new`)
 	s.prints(submit+first+" --batch-id typo --replace", 0, `no batch typo, so rows .* run as new jobs`)
 }
 

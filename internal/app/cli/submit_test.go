@@ -34,7 +34,7 @@ func TestSubmit(t *testing.T) {
 		rows := s.file("rows.csv", "Orders;\r\n\r\nid;item\r\n1;tea\r\n1;tea\r\n2;rice\r\n")
 		s.prints("submit jobs --wait --csv "+rows, 0, `(?m)^(\{"id":"1","item":"tea"\}\n){2}\{"id":"2","item":"rice"\}\n3 new, 0 known; 3 succeeded`)
 		s.prints("submit jobs --csv "+rows, 0, `0 new, 3 known`)
-		s.prints("submit jobs -o json --csv "+rows, 0, `"line":6,"id":"local\|\w{16}-3","state":"confirmed","new":false`, `\{"summary":\{"new":0,"known":3,"refused":0,"batch":"local\|\w{16}"\}\}\n$`)
+		s.prints("submit jobs -o json --csv "+rows, 0, `"line":6,"id":"local\|\w{16}-3","state":"confirmed","new":false`, `\{"summary":\{"new":0,"known":3,"refused":0,"batch":"%app\|\w{16}"\}\}\n$`)
 	})
 	step("equal files are two jobs", func() {
 		files := s.file("a", "same") + " " + s.file("b", "same")

@@ -52,7 +52,7 @@ func TestWatchRestartsWithoutUsingAnAttempt(t *testing.T) {
 	says("exit code 2")
 	must(os.WriteFile(filepath.Join(b.results, "go"), nil, 0o600))
 	save(app)
-	b.confirmed("jobs", "%7Clocal%7C1")
+	b.confirmed("jobs", "1")
 	if diff := cmp.Diff([]string{id}, handled(b.results)); diff != "" {
 		t.Errorf("handled (-want +got):\n%s", diff)
 	}
