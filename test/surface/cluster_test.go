@@ -110,6 +110,8 @@ func (c *cluster) client(t *testing.T) client.Client {
 var verbs = map[string][]string{
 	"system:serviceaccount:shop:submitter": {"create", "get"},
 	"system:serviceaccount:shop:keeper":    {"create", "get", "list", "update", "delete", "read"},
+	"system:serviceaccount:shop:web":       {"create", "get", "browse", "share"},
+	"system:serviceaccount:shop:tasks":     {"create", "get", "browse", "share"},
 	"system:serviceaccount:shop:backup":    {"export", "import"},
 	"system:serviceaccount:shop:jobs":      {"browse", "read-payload", "read-result", "cancel", "run", "erase"},
 	"system:serviceaccount:shop:viewer":    access.Viewer.Verbs(),

@@ -45,6 +45,12 @@ const (
 	steerer credential = "steerer" // every verb but those that give payloads
 )
 
+// Two accounts of the flow's app, with the verbs that `workpulling connect` grants.
+const (
+	webOfApp   credential = "web"
+	tasksOfApp credential = "tasks"
+)
+
 // columns are those of the table, in its order.
 var columns = []credential{
 	none, plain, otherCA, serverCert, operatorCert, garbage, ownAudience, otherAudience, otherNamespace, stranger, submitter, keeper, workerToken, member,
@@ -96,7 +102,7 @@ func (w *world) bearer(c credential) string {
 		return of(namespace, "worker", runtimeconfig.TokenAudience)
 	case member:
 		return of(namespace, "member", runtimeconfig.TokenAudience)
-	case viewer, owner, admin, steerer:
+	case viewer, owner, admin, steerer, webOfApp, tasksOfApp:
 		return of(namespace, string(c), runtimeconfig.TokenAudience)
 	case scaler:
 		return of(operatorNamespace, "scaler", runtimeconfig.TokenAudience)
