@@ -3,6 +3,7 @@
 # neither a registry nor Docker. The image runs as user 65532 in /app, and has no entry point. An ITEM is one of:
 #
 #   python       the Python of sdk/conda-packages.txt in /usr/local, with the SDK and without the development tools
+#   python-newest  the same of sdk/conda-packages-newest.txt, which has psycopg
 #   PROGRAM      a program of the PATH, in /usr/bin
 #   /PATH        a file or directory, at the same path
 #   FROM=/PATH   a file or directory, at another path
@@ -37,8 +38,8 @@ add() {
 touch "$stage/libraries"
 for item in "$@"; do
 	case $item in
-	python)
-		conda=$(dirname "$("$root/hack/conda-tool.sh" "$root/sdk/conda-packages.txt")")
+	python | python-newest)
+		conda=$(dirname "$("$root/hack/conda-tool.sh" "$root/sdk/conda-packages${item#python}.txt")")
 		library=$(cd "$conda" && echo lib/python3.??)
 		add "$conda/bin/python" /usr/local/bin/python
 		ln -s python "$image/usr/local/bin/python3"
