@@ -365,9 +365,9 @@ bench-unique: ## Compare unique submissions on PostgreSQL with River's (ARGS='-c
 	@go test -C test/bench -run '^$$' -bench . -benchtime 1x ./unique $(ARGS)
 
 .PHONY: bench-transactions
-bench-transactions: workpulling ## Compare the time from a commit to its job's start with River's
+bench-transactions: workpulling ## Compare the time from a commit to its job's start, and the idle cost, with River's
 	@hack/setup.sh postgres
-	@go test -C test/bench -run '^$$' -bench . -benchtime 1x ./transactions
+	@go test -C test/bench -run '^$$' -bench . -benchtime 1x -timeout 30m ./transactions
 
 .PHONY: bench-sizing
 bench-sizing: ## Compare wait targets with the best HPA settings in simulation, and draw bin/sizing.svg (ARGS='-jobs /path/to/jobs.csv -seed n')

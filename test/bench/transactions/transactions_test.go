@@ -84,6 +84,7 @@ func (s system) commit(b *testing.B) func() time.Duration {
 	b.Helper()
 	tx, err := s.pool.Begin(b.Context())
 	must(b, err)
+	defer func() { _ = tx.Rollback(b.Context()) }() // after a failure, the pool could not close
 	started := s.insert(tx)
 	committing := time.Now()
 	must(b, tx.Commit(b.Context()))
@@ -98,20 +99,23 @@ func connect(b *testing.B, url string) *pgxpool.Pool {
 	return pool
 }
 
-func startFlow(b *testing.B, url string) system {
+// startFlow starts a flow whose source connects to address, which leads to the server.
+func startFlow(b *testing.B, name string, server *testpostgres.Server, address string) system {
 	b.Helper()
-	pool, dir := connect(b, url), b.TempDir()
+	database := server.Database(b)
+	pool, dir := connect(b, server.URL(database)), b.TempDir()
 	_, err := pool.Exec(b.Context(), outbox.SQL("", ""))
 	must(b, err)
 	file, data := filepath.Join(dir, "flow.yaml"), filepath.Join(dir, "d")
-	must(b, os.WriteFile(file, fmt.Appendf(nil, manifests, slots, os.Args[0], url), 0o600))
+	must(b, os.WriteFile(file, fmt.Appendf(nil, manifests, slots, os.Args[0], testpostgres.URLAt(address, database)), 0o600))
 	run, err := testkit.StartLogged(exec.Command("../../../bin/workpulling", "run", "-f", file, "--data", data, "--listen", "none"), filepath.Join(dir, "log"))
 	must(b, err)
 	b.Cleanup(run.Kill)
 	b.Setenv("WORKPULLING_INTAKE_SOCKET", runtest.Socket(data))
 	client, err := workpulling.Connect(b.Context(), "shop")
 	must(b, err)
-	return system{name: "ours", pool: pool, insert: func(tx pgx.Tx) func() time.Time {
+	testkit.EventuallySucceeds(b, func() error { return pool.QueryRow(b.Context(), "SELECT FROM workpulling_outbox.flows").Scan() })
+	return system{name: name, pool: pool, insert: func(tx pgx.Tx) func() time.Time {
 		handle, err := startTime.Submit(b.Context(), workpulling.InTx(workpulling.Outbox{Flow: "shop", Client: client}, tx.Exec), 0)
 		must(b, err)
 		return func() time.Time {
@@ -128,9 +132,9 @@ type riverArgs struct{ Number int }
 
 func (riverArgs) Kind() string { return "start-time" }
 
-func startRiver(b *testing.B, url string) system {
+func startRiver(b *testing.B, server *testpostgres.Server, address string) system {
 	b.Helper()
-	pool, silent := connect(b, url), slog.New(slog.DiscardHandler)
+	pool, silent := connect(b, testpostgres.URLAt(address, server.Database(b))), slog.New(slog.DiscardHandler)
 	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: silent})
 	must(b, err)
 	_, err = migrator.Migrate(b.Context(), rivermigrate.DirectionUp, nil)
@@ -184,7 +188,9 @@ func measure(b *testing.B, systems []system, load string, jobs int, pause func()
 
 func BenchmarkCommitToStart(b *testing.B) {
 	server := testpostgres.Start(b, "fsync=on", "synchronous_commit=on")
-	systems := []system{startFlow(b, server.URL(server.Database(b))), startRiver(b, server.URL(server.Database(b)))}
+	systems := []system{
+		startFlow(b, "ours", server, server.Address()), startFlow(b, "pooled", server, server.Pooler(b, 2)), startRiver(b, server, server.Address()),
+	}
 	for _, s := range systems {
 		s.commit(b)() // waits until the system runs
 	}

@@ -35,8 +35,9 @@ const (
 	maxSourceBytes = 64 << 20
 )
 
-func (*Sourced) flow() *Sidecars {
-	return &Sidecars{Backend: Local, Streams: true, sources: []runtimeconfig.ProducerSource{{Name: sourceName}}}
+func (s *Sourced) flow() *Sidecars {
+	source := runtimeconfig.ProducerSource{Name: sourceName, Outbox: strings.HasSuffix(s.Broker.Name(), "outbox")}
+	return &Sidecars{Backend: Local, Streams: true, sources: []runtimeconfig.ProducerSource{source}}
 }
 
 // Name implements trial.System.
