@@ -57,6 +57,9 @@ func (p *WorkerPool) ServiceAccount() string {
 // IsPaused says whether rollouts of the pool are held.
 func (p *WorkerPool) IsPaused() bool { return p.Spec.Paused == SwitchEnabled }
 
+// JobsMaySubmit says whether spec.jobsMaySubmit is Enabled.
+func (p *WorkerPool) JobsMaySubmit() bool { return p.Spec.JobsMaySubmit == SwitchEnabled }
+
 // HasAutoscaling says whether spec.autoscaling is set.
 func (p *WorkerPool) HasAutoscaling() bool { return p.Spec.Autoscaling.MaxReplicas > 0 }
 

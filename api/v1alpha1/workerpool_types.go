@@ -198,6 +198,14 @@ type WorkerPoolSpec struct {
 	// +optional
 	ScaleToZero *ScaleToZeroSpec `json:"scaleToZero,omitempty"`
 
+	// jobsMaySubmit makes the pool's pods part of the app of each of its flows, without a
+	// Role: they may submit, look up and list jobs there. Their containers get a token and
+	// the CA. The right does not keep the pool from scaling to zero. Changing it replaces
+	// the workers by a rollout, but disabling it ends the right at once. Absent means Disabled.
+	//
+	// +optional
+	JobsMaySubmit Switch `json:"jobsMaySubmit,omitempty"`
+
 	// submitsOnlyFromJobs declares that the workers submit jobs only while they run one.
 	// The pool can then scale to zero although its ServiceAccount may submit to its own
 	// flows. Leave it out if the pods also submit from a server or a timer, which would

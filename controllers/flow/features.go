@@ -27,6 +27,9 @@ var leveledFields = []leveledField{
 		return o.flow.Spec.Results != nil && o.flow.Spec.DeduplicationWindowSeconds == 0
 	}},
 	{name: "spec.suspendTasks", level: 1, used: func(o *observation) bool { return len(o.flow.Spec.SuspendTasks) > 0 }},
+	{name: "spec.jobsMaySubmit of a pool, and so refuses its submissions", level: 1, used: func(o *observation) bool {
+		return slices.ContainsFunc(o.pools, func(p v1alpha1.WorkerPool) bool { return p.JobsMaySubmit() })
+	}},
 	// Only a producer that applies these reports them, so this row can name only its standbys.
 	{name: "the limits and failure tasks that the workers declare", level: 1, used: func(o *observation) bool { return o.stats.Stats.GetAppliesTasks() }},
 }

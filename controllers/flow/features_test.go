@@ -49,6 +49,20 @@ func TestAProducerOf07IsReportedIfItWouldIgnoreTasks(t *testing.T) {
 	}
 }
 
+func TestAProducerOf07IsReportedIfAPoolsJobsMaySubmit(t *testing.T) {
+	for value, want := range map[v1alpha1.Switch]string{
+		v1alpha1.SwitchEnabled: v1alpha1.ReasonProducerOutdated, v1alpha1.SwitchDisabled: v1alpha1.ReasonFeaturesSupported,
+	} {
+		o := serving()
+		o.pools = []v1alpha1.WorkerPool{{}, {Spec: v1alpha1.WorkerPoolSpec{JobsMaySubmit: value}}}
+		o.stats.Stats.Level, o.stats.Stats.Jobs = 0, &protocolv1.JobCounts{Waits: []int64{0}}
+		got := o.featuresSupported()
+		if got.Reason != want || strings.Contains(got.Message, "spec.jobsMaySubmit") != (value == v1alpha1.SwitchEnabled) {
+			t.Errorf("with the value %s, the condition is %+v, want %s", value, got, want)
+		}
+	}
+}
+
 func TestStatusListsTheLimitedTasks(t *testing.T) {
 	o := serving()
 	o.stats.Stats.LimitedTasks = []*protocolv1.LimitedTask{{Name: "locate", StartsPerSecond: 2, Waits: []int64{waits.TaskRate: 7}}}

@@ -9,6 +9,6 @@
 //     fsGroup of a Local queue. The runtime's pull secrets and hints for autoscalers and Istio are added.
 //   - The identity token, the private key and, in a producer, the API token are mounted in the runtime's container alone.
 //   - Everything added passes the restricted Pod Security Standard.
-//   - A revision is a hash of the user's template, flows and command. The runtime's settings have a revision of their own, so an
+//   - A revision is a hash of the user's template, flows, command and jobsMaySubmit. The runtime's settings have a revision of their own, so an
 //     upgrade of the operator is never a change of the template.
 package podbuilder

@@ -13,13 +13,16 @@ import (
 	"github.com/workpulling/workpulling/controllers/internal/spechash"
 )
 
-// Revision is what the user asks a worker to be: the template, the flows and the command. Nothing else is in it.
+// Revision is what the user asks a worker to be: the template, the flows, the command and whether it may submit.
+// Nothing else is in it.
 type Revision struct {
 	Template corev1.PodTemplateSpec `json:"template"`
 	// Flows are sorted, for they are a set.
 	Flows []string `json:"flows"`
 	// Command is handler.command.argv, and empty for the other handlers.
 	Command []string `json:"command,omitempty"`
+	// JobsMaySubmit is Enabled or empty, so that Disabled makes no new revision.
+	JobsMaySubmit v1alpha1.Switch `json:"jobsMaySubmit,omitempty"`
 }
 
 // RevisionOf is what pool asks for now.
@@ -27,6 +30,9 @@ func RevisionOf(pool *v1alpha1.WorkerPool) Revision {
 	revision := Revision{Template: pool.Spec.Template, Flows: slices.Sorted(slices.Values(pool.Spec.Flows))}
 	if command := pool.Spec.Handler.Command; command != nil {
 		revision.Command = command.Argv
+	}
+	if pool.JobsMaySubmit() {
+		revision.JobsMaySubmit = v1alpha1.SwitchEnabled
 	}
 	return revision
 }

@@ -36,6 +36,8 @@ func TestRevision(t *testing.T) {
 		"no resources": {edit: func(p *v1alpha1.WorkerPool) {
 			p.Spec.Template.Spec.Containers[0].Resources = corev1.ResourceRequirements{}
 		}},
+		"no submits":  {edit: func(p *v1alpha1.WorkerPool) { p.Spec.JobsMaySubmit = v1alpha1.SwitchDisabled }},
+		"submits":     {edit: func(p *v1alpha1.WorkerPool) { p.Spec.JobsMaySubmit = v1alpha1.SwitchEnabled }, wantChanged: true},
 		"image":       {edit: func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.Containers[0].Image = "x" }, wantChanged: true},
 		"label":       {edit: func(p *v1alpha1.WorkerPool) { p.Spec.Template.Labels["team"] = "x" }, wantChanged: true},
 		"flow":        {edit: func(p *v1alpha1.WorkerPool) { p.Spec.Flows = []string{"other"} }, wantChanged: true},

@@ -197,14 +197,19 @@ func volumes(configMap, tlsEntry string) []corev1.Volume {
 			},
 			DefaultMode: ptr.To[int32](0o444),
 		}},
-		{Name: volumeToken, Projected: &corev1.ProjectedVolumeSource{
-			Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
-				Audience: runtimeconfig.TokenAudience, ExpirationSeconds: ptr.To[int64](tokenSeconds), Path: "token",
-			}}},
-			DefaultMode: ptr.To[int32](0o444),
-		}},
+		tokenVolume(volumeToken, tokenSeconds),
 		{Name: volumeRun, EmptyDir: &corev1.EmptyDirVolumeSource{}},
 	}
+}
+
+// tokenVolume holds a token for producers that is bound to the pod.
+func tokenVolume(name string, seconds int64) corev1.Volume {
+	return corev1.Volume{Name: name, Projected: &corev1.ProjectedVolumeSource{
+		Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
+			Audience: runtimeconfig.TokenAudience, ExpirationSeconds: &seconds, Path: "token",
+		}}},
+		DefaultMode: ptr.To[int32](0o444),
+	}}
 }
 
 // apiVolume is what a client of the API server needs. It is spelled out, instead of left to automounting, so that it can be mounted in

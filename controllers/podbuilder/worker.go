@@ -141,5 +141,8 @@ func addWorkerRuntime(spec *corev1.PodSpec, rt Runtime, pool *v1alpha1.WorkerPoo
 		}
 		addSocket(&spec.Containers[i], runtimeconfig.WorkerSocket)
 	}
+	if pool.JobsMaySubmit() {
+		addSubmitterFiles(spec)
+	}
 	return addProbes(spec)
 }

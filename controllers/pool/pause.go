@@ -40,6 +40,7 @@ func (r *Reconciler) pinRevision(ctx context.Context, o *observation, hash strin
 	o.snapshot.PausedAt = hash
 	o.pinnedPool = o.pool.DeepCopy()
 	o.pinnedPool.Spec.Template = revision.Template
+	o.pinnedPool.Spec.JobsMaySubmit = revision.JobsMaySubmit
 	if command := o.pinnedPool.Spec.Handler.Command; command != nil {
 		command.Argv = revision.Command
 	}

@@ -2,7 +2,6 @@ package fencing
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
@@ -83,17 +82,7 @@ func (a *authorizer) newReview(who identity, verb string) *authorizationv1.Local
 	}
 }
 
-// forbiddenText names the right that a user lacks, and for a ServiceAccount how to grant it.
+// forbiddenText names the right that a user lacks. The Guard adds the remedy.
 func (a *authorizer) forbiddenText(user, verb string) string {
-	text := user + " may not " + verb + " workpullingflows/jobs of " + a.flow + " in namespace " + a.namespace
-	account, isAccount := strings.CutPrefix(user, "system:serviceaccount:")
-	if !isAccount {
-		return text
-	}
-	if verb != transport.VerbCreate && verb != transport.VerbGet {
-		return text + "; that takes a Role with this verb"
-	}
-	namespace, _, _ := strings.Cut(account, ":")
-	return text + "; run `workpulling connect " + a.flow + " -n " + a.namespace + " --app-namespace " + namespace +
-		" --deployment NAME`, or bind the ClusterRole workpulling-app to the account in namespace " + a.namespace
+	return user + " may not " + verb + " workpullingflows/jobs of " + a.flow + " in namespace " + a.namespace
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	authorizationv1 "k8s.io/api/authorization/v1"
 	clocktesting "k8s.io/utils/clock/testing"
 
@@ -51,19 +50,4 @@ func TestATenantAndTheAppKeepTheirIdentitiesInAnOutage(t *testing.T) {
 		next.restore(first.grants.pruneAndList(clock.Now()))
 		check("after a restart in the outage", next, changed)
 	})
-}
-
-func TestDenialNamesTheRemedy(t *testing.T) {
-	a := &authorizer{flow: "orders", namespace: "shop"}
-	for _, c := range []struct{ user, verb, remedy string }{
-		{"ana", "create", ""},
-		{"system:serviceaccount:front:web", "cancel", "; that takes a Role with this verb"},
-		{"system:serviceaccount:front:web", "create", "; run `workpulling connect orders -n shop --app-namespace front --deployment NAME`, " +
-			"or bind the ClusterRole workpulling-app to the account in namespace shop"},
-	} {
-		want := c.user + " may not " + c.verb + " workpullingflows/jobs of orders in namespace shop" + c.remedy
-		if diff := cmp.Diff(want, a.forbiddenText(c.user, c.verb)); diff != "" {
-			t.Errorf("(-want +got):\n%s", diff)
-		}
-	}
 }

@@ -51,42 +51,6 @@ func (g *Guard) AuthenticateIncarnation(ctx context.Context, worker protocol.Wor
 	return asError(g.leases.checkHolder(ctx, worker.PodUID, bootNonce))
 }
 
-// AuthenticateSubmitter accepts any user with a token of our audience whom RBAC allows the verb on
-// the flow's jobs. Without RBAC, the flow's producers may create and get, and its sources create.
-func (g *Guard) AuthenticateSubmitter(ctx context.Context, token, verb string) (transport.Submitter, error) {
-	who, err := g.submitters.authenticate(ctx, token)
-	if err != nil {
-		return transport.Submitter{}, err
-	}
-	if (verb == transport.VerbCreate || verb == transport.VerbGet) && g.isProducer(ctx, who) {
-		return transport.Submitter{Subject: who.user.Username, Member: true}, nil
-	}
-	isSource, isOutbox := g.isSource(who)
-	if verb == transport.VerbCreate && isSource {
-		return transport.Submitter{Subject: who.user.Username, App: isOutbox}, nil
-	}
-	inApp, err := g.authorizer.authorize(ctx, token, verb, who)
-	if err != nil {
-		return transport.Submitter{}, err
-	}
-	return transport.Submitter{Subject: who.user.Username, App: inApp || isOutbox}, nil
-}
-
-func (g *Guard) isSource(who identity) (isSource, isOutbox bool) {
-	if g.options.IsSource == nil || !who.isPodIn(g.options.Namespace) {
-		return false, false
-	}
-	return g.options.IsSource(who.serviceAccount)
-}
-
-func (g *Guard) isProducer(ctx context.Context, who identity) bool {
-	if g.options.StatefulSet == "" || !who.isPodIn(g.options.Namespace) {
-		return false
-	}
-	pod, err := g.objects.findPod(ctx, who.podName, who.podUID)
-	return err == nil && isProducerPod(pod, who, g.options.StatefulSet)
-}
-
 // classifyToken refuses a verified identity that cannot be a worker of the flow (B-082, B-267).
 func classifyToken(who identity, namespace string, allowedAccounts []string) *transport.Refusal {
 	switch {
@@ -144,7 +108,7 @@ func isProducerPod(pod *metav1.PartialObjectMetadata, who identity, statefulSet 
 	if pod == nil || string(pod.UID) != who.podUID {
 		return false
 	}
-	owner := metav1.GetControllerOf(pod)
+	owner := metav1.GetControllerOfNoCopy(pod)
 	return owner != nil && isStatefulSet(owner, statefulSet)
 }
 
@@ -164,4 +128,9 @@ func inGroup(owner *metav1.OwnerReference, group string) bool {
 func namesFlow(pool *unstructured.Unstructured, flow string) bool {
 	flows, _, err := unstructured.NestedStringSlice(pool.Object, "spec", "flows")
 	return err == nil && slices.Contains(flows, flow)
+}
+
+func jobsMaySubmit(pool *unstructured.Unstructured) bool {
+	value, _, _ := unstructured.NestedString(pool.Object, "spec", "jobsMaySubmit")
+	return value == string(v1alpha1.SwitchEnabled)
 }

@@ -133,6 +133,15 @@ func (l *objectLookup) findPool(ctx context.Context, owner *metav1.OwnerReferenc
 	return pool, nil
 }
 
+// findPoolOfAnyFlow is findPool for submitters. It trusts a cached pool that names other flows,
+// because each submission from an earlier stage of a pipeline would otherwise cause a request.
+func (l *objectLookup) findPoolOfAnyFlow(ctx context.Context, owner *metav1.OwnerReference) (*unstructured.Unstructured, error) {
+	if pool, ok := getCached[*unstructured.Unstructured](l.pools, l.namespace, owner.Name); ok && pool.GetUID() == owner.UID {
+		return pool, nil
+	}
+	return l.findPool(ctx, owner)
+}
+
 // awaitCache waits for a cache to sync, within syncGrace, and reports whether it has.
 func (l *objectLookup) awaitCache(ctx context.Context, informer cache.SharedIndexInformer) bool {
 	if informer.HasSynced() {

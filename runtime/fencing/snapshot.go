@@ -47,8 +47,9 @@ type savedOwner struct {
 
 // savedPool is a pool that names the flow.
 type savedPool struct {
-	Name string    `json:"name"`
-	UID  types.UID `json:"uid"`
+	Name          string    `json:"name"`
+	UID           types.UID `json:"uid"`
+	JobsMaySubmit bool      `json:"jobsMaySubmit,omitempty"`
 }
 
 // newSnapshot selects the flow's pools and pods, and sorts them so that snapshots can be compared.
@@ -58,7 +59,7 @@ func newSnapshot(pods []*metav1.PartialObjectMetadata, pools []*unstructured.Uns
 	for _, pool := range pools {
 		if namesFlow(pool, flow) {
 			flowPools[pool.GetUID()] = true
-			s.Pools = append(s.Pools, savedPool{Name: pool.GetName(), UID: pool.GetUID()})
+			s.Pools = append(s.Pools, savedPool{Name: pool.GetName(), UID: pool.GetUID(), JobsMaySubmit: jobsMaySubmit(pool)})
 		}
 	}
 	for _, pod := range pods {
@@ -95,9 +96,13 @@ func (p savedPod) object() *metav1.PartialObjectMetadata {
 	return out
 }
 
-// object rebuilds as much of the pool as classifyPool reads.
+// object rebuilds as much of the pool as the functions of checks.go read.
 func (p savedPool) object(flow string) *unstructured.Unstructured {
-	out := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"flows": []any{flow}}}}
+	spec := map[string]any{"flows": []any{flow}}
+	if p.JobsMaySubmit {
+		spec["jobsMaySubmit"] = string(v1alpha1.SwitchEnabled)
+	}
+	out := &unstructured.Unstructured{Object: map[string]any{"spec": spec}}
 	out.SetName(p.Name)
 	out.SetUID(p.UID)
 	return out

@@ -13,8 +13,8 @@ type Edit struct {
 }
 
 // Replacing are the fields whose edit replaces workers, or the producer: what the user's own containers are made of, which flows they
-// pull from, and the Secrets to mount. Below them there is no edit here.
-var Replacing = []string{"template", "flows", "handler.command", "producer.template", "callback.signingSecretRef"}
+// pull from, and the token and Secrets to mount. Below them there is no edit here.
+var Replacing = []string{"template", "flows", "handler.command", "jobsMaySubmit", "producer.template", "callback.signingSecretRef"}
 
 // Pool are the edits of a WorkerPool.
 var Pool = []Edit{

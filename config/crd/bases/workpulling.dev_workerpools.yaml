@@ -448,6 +448,17 @@ spec:
                     reserved
                   rule: '!has(self.annotations) || self.annotations.all(k, k != ''kubectl.kubernetes.io/restartedAt''
                     && k != ''kubernetes.io/change-cause'' && !k.startsWith(''deployment.kubernetes.io/''))'
+              jobsMaySubmit:
+                description: 'jobsMaySubmit makes the pool''s pods part of the app
+                  of each of its flows, without a Role: they may submit, look up and
+                  list jobs there. Their containers get a token and the CA. The right
+                  does not keep the pool from scaling to zero. Changing it replaces
+                  the workers by a rollout, but disabling it ends the right at once.
+                  Absent means Disabled.'
+                enum:
+                - Enabled
+                - Disabled
+                type: string
               maxJobsPerWorker:
                 description: maxJobsPerWorker is the most jobs that one worker starts,
                   of all flows together. The worker is replaced when they have ended,

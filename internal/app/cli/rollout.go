@@ -167,7 +167,7 @@ func (f *rolloutFlags) undoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "undo",
 		Short: "Go back to an earlier revision",
-		Long: `Undo returns a WorkerPool to an earlier revision. It restores the template, the flows, and the handler's command, port and path.
+		Long: `Undo returns a WorkerPool to an earlier revision. It restores the template, the flows, jobsMaySubmit, and the handler's command, port and path.
 It does not restore settings that need no rollout, such as the handler's timeout or spec.concurrency.
 This is a rollout like any other. A pool that is paused is changed too, and its workers are replaced when it is resumed.`,
 		Example: `  # Back to the revision before, or to the last good one if the newest never started

@@ -154,6 +154,7 @@ var poolCases = []Case{
 		Name: "autoscaling beside scaleToZero", Base: Pool, Object: []string{withAutoscaling, `spec: {scaleToZero: {}}`},
 		Refused: "scaleToZero must be left out if autoscaling is set: autoscaling.minReplicas 0 scales to zero",
 	},
+	{Name: "a pool whose jobs may submit", Base: Pool, Object: []string{`spec: {jobsMaySubmit: Enabled}`}},
 	{Name: "a pool that submits only from jobs", Base: Pool, Object: []string{withAutoscaling, `spec: {submitsOnlyFromJobs: Enabled}`}},
 	{Name: "a paused pool", Base: Pool, Object: []string{`spec: {paused: Enabled}`}},
 	{Name: "a pool that is paused by a boolean", Base: Pool, Object: []string{`spec: {paused: true}`}, Refused: "spec.paused"},

@@ -35,13 +35,14 @@ func Same(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) (bool, error
 	return podbuilder.SameRevision(asked, to.Data.Raw)
 }
 
-// UndoPatch is the JSON patch that gives pool the template, the flows, the command or the handler's
+// UndoPatch is the JSON patch that gives pool the template, the flows, jobsMaySubmit, the command or the handler's
 // address, and the change cause of a revision, as long as nobody has written the pool since it was read.
 func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte, error) {
 	var held struct {
-		Template json.RawMessage `json:"template"`
-		Flows    json.RawMessage `json:"flows"`
-		Command  []string        `json:"command"`
+		Template      json.RawMessage `json:"template"`
+		Flows         json.RawMessage `json:"flows"`
+		Command       []string        `json:"command"`
+		JobsMaySubmit v1alpha1.Switch `json:"jobsMaySubmit"`
 	}
 	if err := json.Unmarshal(to.Data.Raw, &held); err != nil || held.Template == nil || held.Flows == nil {
 		return nil, fmt.Errorf("ControllerRevision %s holds no template and flows: %w", to.Name, err)
@@ -50,6 +51,11 @@ func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte
 		{"replace", "/metadata/resourceVersion", pool.ResourceVersion},
 		{"replace", "/spec/template", held.Template},
 		{"replace", "/spec/flows", held.Flows},
+	}
+	if held.JobsMaySubmit != "" {
+		patch = append(patch, operation{"add", "/spec/jobsMaySubmit", held.JobsMaySubmit})
+	} else if pool.JobsMaySubmit() {
+		patch = append(patch, operation{Op: "remove", Path: "/spec/jobsMaySubmit"})
 	}
 	switch handler := pool.Spec.Handler; {
 	case held.Command != nil:
