@@ -38,7 +38,7 @@ func TestClusterGuide(t *testing.T) {
 	t.Cleanup(func() { source.run(t, "make", "cluster-down") })
 	out := source.run(t, "timeout", "30m", "bash", "-exo", "pipefail", "-c", checkFunctions+scriptOf(project)+addTask+scriptOf(cluster))
 	t.Log(out)
-	wantText(t, out, `workerpool.workpulling.dev "shop" deleted`, `serviceaccount "shop-workpulling-pool" deleted`)
+	wantText(t, out, `workerpool.workpulling.dev "shop" deleted`)
 }
 
 // TestREADMEShowsTheClusterGuide checks that the README's commands and output for a cluster are those of the guide.

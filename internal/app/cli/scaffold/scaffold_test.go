@@ -8,10 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/onsi/gomega"
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
@@ -49,7 +47,7 @@ func TestATaskAppKeepsIDsAsLongAsADayOfResults(t *testing.T) {
 	}
 }
 
-func TestATaskMaySubmitOnlyToItsOwnFlow(t *testing.T) {
+func TestATaskAppFitsOnAScreenAndSubmitsOnlyToItsOwnFlow(t *testing.T) {
 	for _, language := range []string{"python", "node", "go"} {
 		t.Run(language, func(t *testing.T) {
 			g, dir := gomega.NewWithT(t), t.TempDir()
@@ -57,40 +55,26 @@ func TestATaskMaySubmitOnlyToItsOwnFlow(t *testing.T) {
 			g.Expect(Project{Name: "no", Language: language, SDK: HasSDK(language), Tasks: true}.Write(dir)).To(gomega.ContainElement("flow.yaml"))
 			manifest, err := os.ReadFile(filepath.Join(dir, "flow.yaml"))
 			g.Expect(err).NotTo(gomega.HaveOccurred())
+			g.Expect(strings.Count(string(manifest), "\n")).To(gomega.BeNumerically("<=", 45), "the manifest must fit on a screen")
 			var (
-				flow    v1alpha1.WorkPullingFlow
-				pool    v1alpha1.WorkerPool
-				account corev1.ServiceAccount
-				role    rbacv1.Role
-				binding rbacv1.RoleBinding
+				flow v1alpha1.WorkPullingFlow
+				pool v1alpha1.WorkerPool
 			)
-			objects, documents := []any{&flow, &pool, &account, &role, &binding}, strings.Split(string(manifest), "\n---\n")
-			g.Expect(documents).To(gomega.HaveLen(len(objects)))
+			objects, documents := []any{&flow, &pool}, strings.Split(string(manifest), "\n---\n")
+			g.Expect(documents).To(gomega.HaveLen(len(objects)), "the role edit cannot create a Role")
 			for i, object := range objects {
 				g.Expect(yaml.UnmarshalStrict([]byte(documents[i]), object)).To(gomega.Succeed())
 			}
 
-			want := []rbacv1.PolicyRule{{
-				APIGroups: []string{"workpulling.dev"}, Resources: []string{"workpullingflows/jobs"},
-				ResourceNames: []string{"no"}, Verbs: []string{"create", "get", "browse", "share"},
-			}}
-			if diff := cmp.Diff(want, role.Rules); diff != "" {
-				t.Errorf("rules (-want +got):\n%s", diff)
-			}
-			g.Expect(binding.RoleRef.Name).To(gomega.Equal(role.Name))
-			g.Expect(binding.Subjects).To(gomega.ConsistOf(rbacv1.Subject{Kind: rbacv1.ServiceAccountKind, Name: account.Name}))
-
+			g.Expect(pool.JobsMaySubmit()).To(gomega.BeTrue())
+			g.Expect(pool.Spec.Flows).To(gomega.ConsistOf("no"))
 			pod := pool.Spec.Template.Spec
-			g.Expect(pod.ServiceAccountName).To(gomega.Equal(account.Name))
 			g.Expect(pod.AutomountServiceAccountToken).To(gomega.Equal(ptr.To(false)))
-			g.Expect(pod.Containers[0].VolumeMounts).To(gomega.ConsistOf(
-				corev1.VolumeMount{Name: pod.Volumes[0].Name, MountPath: runtimeconfig.TokenDir, ReadOnly: true},
-				corev1.VolumeMount{Name: pod.Volumes[1].Name, MountPath: runtimeconfig.CADir, ReadOnly: true},
-			))
-			g.Expect(pod.Volumes[0].Projected.Sources[0].ServiceAccountToken.Audience).To(gomega.Equal(runtimeconfig.TokenAudience))
-			g.Expect(pod.Volumes[1].ConfigMap.Name).To(gomega.Equal(runtimeconfig.CAConfigMapName))
-
-			g.Expect(pool.Spec.SubmitsOnlyFromJobs).To(gomega.Equal(v1alpha1.SwitchEnabled), "the pool could not scale to zero")
+			g.Expect(pod.Containers[0].EnvFrom).To(gomega.ConsistOf(corev1.EnvFromSource{
+				SecretRef: &corev1.SecretEnvSource{Name: "no-env", Optional: ptr.To(true)},
+			}))
+			g.Expect(flow.Spec.Redelivery.MaxAttempts).To(gomega.HaveValue(gomega.BeEquivalentTo(150)))
+			g.Expect(flow.Spec.Redelivery.Backoff.MaxMilliseconds).To(gomega.BeEquivalentTo(900_000))
 			g.Expect(flow.Spec.DeletionPolicy).To(gomega.Equal(v1alpha1.DeletionRefuse), "a deletion would refuse the jobs of a waiting task")
 		})
 	}
