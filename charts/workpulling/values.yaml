@@ -69,8 +69,8 @@ rbac:
   create: true
   # Adds flows and pools to the built-in roles view, edit and admin.
   aggregateToDefaultRoles: true
-  # The ClusterRoles workpulling-viewer, -submitter and -admin for people, workpulling-app for apps, a policy that restricts the
-  # people's tokens, and the operator's right to grant port-forwards to producer pods. See docs/operate/access.md.
+  # The ClusterRoles workpulling-viewer, -submitter and -admin for people, workpulling-app and -connect for apps, a policy that restricts
+  # the people's tokens, and the operator's right to grant port-forwards to producer pods. See docs/operate/access.md.
   accessRoles: true
 
 # A ValidatingAdmissionPolicy lets a worker touch the Lease of its own pod and no other, whatever roles its ServiceAccount has. It needs the

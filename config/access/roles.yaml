@@ -99,3 +99,14 @@ rules:
   - apiGroups: ["workpulling.dev"]
     resources: ["workpullingflows/jobs"]
     verbs: ["create", "get"]
+---
+# Kubernetes lets only the holders of verbs put them into a Role. The script of `workpulling connect`
+# therefore binds this role to a namespace's admin while it creates an app's Role.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: workpulling-connect
+rules:
+  - apiGroups: ["workpulling.dev"]
+    resources: ["workpullingflows/jobs"]
+    verbs: ["browse", "share"]

@@ -42,12 +42,18 @@ spec:
 `
 
 var _ = Describe("The command connect", Label("connect"), func() {
-	It("prints commands that connect a StatefulSet, a CronJob and a pool, and can be repeated", func(ctx context.Context) {
+	It("prints commands that connect a StatefulSet, a CronJob and a pool for an admin, and can be repeated", func(ctx context.Context) {
 		const name = "idle"
 		b := newBed(ctx)
 		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/flow.yaml")).To(Succeed())
 		bash(ctx, `${KUBECTL:-kubectl} apply -n "$1" -f - <<<"$2"`, b.namespace, idleApps)
 		Eventually(b.get).WithContext(ctx).WithArguments("get", "serviceaccount", "default", "-o", "name").ShouldNot(BeEmpty())
+		Expect(b.get(ctx, "create", "rolebinding", "ada", "--clusterrole=admin", "--user=ada")).Error().NotTo(HaveOccurred())
+		connect := func(flag, check string) {
+			GinkgoHelper()
+			bash(ctx, `kubectl() { command ${KUBECTL:-kubectl} "$@"; }
+				script=$(go run ./cmd/workpulling connect documents -n "$1" "$2" --as=ada); `+check, b.namespace, "--"+flag+"="+name)
+		}
 
 		for _, app := range []struct{ flag, kind, pod string }{
 			{"statefulset", "statefulset", ".spec.template.spec"},
@@ -59,7 +65,7 @@ var _ = Describe("The command connect", Label("connect"), func() {
 				return b.get(ctx, "get", app.kind, name, "-o", "jsonpath={"+path+"}")
 			}
 			account := name + "-workpulling-" + app.flag
-			b.connectKind(ctx, app.flag, name, "documents")
+			connect(app.flag, `eval "$script"`)
 			Expect(field(app.pod + ".serviceAccountName")).To(Equal(account))
 			Expect(field(app.pod + ".containers[*].image")).To(Equal("idle.invalid/app"))
 			Expect(field(app.pod + ".containers[0].volumeMounts[*].mountPath")).To(
@@ -69,10 +75,7 @@ var _ = Describe("The command connect", Label("connect"), func() {
 			Eventually(b.get).WithContext(ctx).WithArguments("auth", "can-i", "create", "workpullingflows.workpulling.dev/documents", "--subresource=jobs",
 				"--as=system:serviceaccount:"+b.namespace+":"+account).Should(HavePrefix("yes"))
 
-			generation, err := field(".metadata.generation")
-			Expect(err).NotTo(HaveOccurred())
-			b.connectKind(ctx, app.flag, name, "documents")
-			Expect(field(".metadata.generation")).To(Equal(generation))
+			connect(app.flag, `test -z "$script"`)
 		}
 	}, SpecTimeout(10*time.Minute))
 })

@@ -10,7 +10,7 @@
 // partition and uninstall say themselves; access is the package client with the roles of people; ocr, pipeline, celery and gotasks are those examples, and sdk the SDKs' scenarios.
 // processes is a Python worker with a process for each job, and history a job's log and input after its pod is gone.
 // outbox is an app that submits in its transactions while the producer is killed.
-// init is the project of `init --sdk`, a fan-out in that of `init --tasks`, and the latter's deletion.
+// init is the project of `init --sdk`, a fan-out in that of `init --tasks`, and the latter's rights and deletion.
 // one-app compares an app under `workpulling run` with the same app in the cluster.
 // keda builds and runs the real KEDA, and empty-node is a scale-down that frees a node.
 // gpu is the GPU guide, and each of its steps has a label too, such as gpu-rollout.

@@ -52,13 +52,13 @@ func TestThePolicyOfWorkerLeases(t *testing.T) {
 var withoutAccessRoles = map[string]any{"rbac": map[string]any{"accessRoles": false}}
 
 // accessRoles have the same names in every release. A cluster has one release that is not confined.
-var accessRoles = []string{"workpulling-viewer", "workpulling-submitter", "workpulling-admin", "workpulling-app"}
+var accessRoles = []string{"workpulling-viewer", "workpulling-submitter", "workpulling-admin", "workpulling-app", "workpulling-connect"}
 
 func TestAccessRolesAreThoseOfConfig(t *testing.T) {
 	objects := render(t, operator, odd)
 	names := strings.NewReplacer("workpulling-forwarder", "quite-odd:zx-9-workpulling:forwarder", "workpulling-operator", "zx-9-workpulling",
 		"workpulling-system", "quite-odd", "workpulling-role-tokens", "quite-odd.zx-9-workpulling.role-tokens")
-	count := 0
+	count := 1 // the role that lets admin bind workpulling-connect
 	for _, file := range []string{"roles.yaml", "forwarder.yaml", "token_policy.yaml"} {
 		configured, err := decode(names.Replace(readFile(t, "config", "access", file)))
 		if err != nil {

@@ -90,6 +90,28 @@ func TestRightsAreNotHandedOnFreely(t *testing.T) {
 	}
 }
 
+func TestNoDefaultRoleJoinsAFlowsApp(t *testing.T) {
+	var bindable []string
+	for _, object := range ofKind(render(t, operator, odd), "ClusterRole") {
+		for _, to := range []string{"view", "edit", "admin"} {
+			if object.GetLabels()["rbac.authorization.k8s.io/aggregate-to-"+to] == "" {
+				continue
+			}
+			for _, rule := range typed[rbacv1.ClusterRole](t, object).Rules {
+				if slices.Contains(rule.Verbs, "share") || slices.Contains(rule.Verbs, "browse") {
+					t.Errorf("%s gets the verbs %q", to, rule.Verbs)
+				}
+				if slices.Contains(rule.Verbs, "bind") {
+					bindable = append(bindable, to+" binds "+strings.Join(rule.ResourceNames, ", "))
+				}
+			}
+		}
+	}
+	if diff := cmp.Diff([]string{"admin binds workpulling-connect"}, bindable); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 // odd names replace those of config/rbac, which belong to the kustomize installation.
 var oddNames = strings.NewReplacer(
 	"workpulling-token-reviewer", "quite-odd:zx-9-workpulling:token-reviewer",

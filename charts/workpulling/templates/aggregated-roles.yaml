@@ -30,6 +30,7 @@ rules:
   - apiGroups: ["workpulling.dev"]
     resources: ["workpullingflows/jobs"]
     verbs: ["create", "get"]
+{{- if dig "accessRoles" true .Values.rbac }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -39,9 +40,11 @@ metadata:
     {{- include "workpulling.labels" . | nindent 4 }}
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
-  # An admin can create the Role of `workpulling connect` only while holding its verbs. Editors lack
-  # them, so that their accounts do not join a flow's app.
-  - apiGroups: ["workpulling.dev"]
-    resources: ["workpullingflows/jobs"]
-    verbs: ["browse", "share"]
+  # An admin needs the verbs of this role for `workpulling connect`. With the verbs themselves, an
+  # upgrade would make every admin's account part of the flows' apps.
+  - apiGroups: ["rbac.authorization.k8s.io"]
+    resources: ["clusterroles"]
+    resourceNames: ["workpulling-connect"]
+    verbs: ["bind"]
+{{- end }}
 {{- end }}

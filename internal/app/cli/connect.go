@@ -28,6 +28,7 @@ func connectCommand() *cobra.Command {
 		Short: "Print what an app needs to submit to a flow", Args: usageArgs(cobra.ExactArgs(1)),
 		Long: `Connect prints kubectl commands that grant an app the right to submit to one flow, and mount a token
 and the CA in its pods. It changes nothing itself: pipe the output to sh, or copy its YAML into your manifests.
+It prints only what is missing. A pool with spec.jobsMaySubmit needs nothing for its own flows.
 
 All that you connect to a flow form one app: they share ids and batches, and can list the flow, and read and
 cancel each other's jobs. With --separate, an account has its own ids and reaches only its own jobs.

@@ -41,10 +41,15 @@ func (p *Plan) planAccount(ctx context.Context, r reader, named string) error {
 		return fmt.Errorf("the %s names the ServiceAccount default, so its next apply would undo a change of account; "+
 			"give it an account of its own, or let every pod under default submit with --default-account share", p.Kind.Name)
 	}
-	// An account from an earlier run is printed as it is, so that repeating the command changes nothing.
 	p.newAccount = &corev1.ServiceAccount{}
-	if err := r.get(ctx, serviceAccounts, p.AppNamespace, p.account, p.newAccount); err != nil || p.account == own {
+	if err := r.get(ctx, serviceAccounts, p.AppNamespace, p.account, p.newAccount); err != nil {
 		return err
+	}
+	if p.account == own { // from an earlier run
+		if p.hasInheritedLabels(p.newAccount.Labels) {
+			p.newAccount = nil
+		}
+		return nil
 	}
 	if p.DefaultAccount != Replace {
 		if err := p.checkNothingIsLost(ctx, r); err != nil {
@@ -52,7 +57,7 @@ func (p *Plan) planAccount(ctx context.Context, r reader, named string) error {
 				"with --default-account replace, or let every pod under default submit with --default-account share", p.Kind.Name, err)
 		}
 	}
-	p.account = own
+	p.account, p.moves = own, true
 	p.notef("The %s moves from the ServiceAccount default to %s, with the same pull secrets. "+
 		"Anything else that names default, such as a cloud role or a mesh policy, no longer applies to it.", p.Kind.Name, own)
 	return nil

@@ -45,7 +45,11 @@ type Plan struct {
 	labels map[string]string
 
 	account    string
-	newAccount *corev1.ServiceAccount // nil if the app keeps an account of the user's
+	newAccount *corev1.ServiceAccount // nil unless the script applies the account
+	moves      bool                   // the app's template must name the account
+	roles      []string               // the names of those that the script applies
+	bind       bool                   // the script applies the RoleBinding
+	grantor    string                 // the caller, if it needs grantorRole for the script
 	label      bool                   // the app's namespace must subscribe to the CA
 	containers []container
 	// pool is nil unless the app is one. operations are its JSON patch, each in YAML.
@@ -79,19 +83,37 @@ func Read(ctx context.Context, c dynamic.Interface, request Request) (*Plan, err
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, &app); err != nil {
 		return nil, err
 	}
+	if p.Kind == poolKind {
+		p.pool = &v1alpha1.WorkerPool{}
+		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, p.pool); err != nil {
+			return nil, err
+		}
+	}
+	if p.hasRightFromSpec() {
+		if p.Separate {
+			return nil, fmt.Errorf("spec.jobsMaySubmit makes the pool %s part of the flow's app; remove that field, and repeat the command", p.Name)
+		}
+		p.notef("Nothing is missing: spec.jobsMaySubmit lets the pool %s submit to its flow %s.", p.Name, p.Flow)
+		return p, nil
+	}
 	template := app.template()
-	if err := p.planMounts(template); err != nil {
-		return nil, err
+	if p.pool == nil || !p.pool.JobsMaySubmit() { // otherwise the operator mounts the files
+		if err := p.planMounts(template); err != nil {
+			return nil, err
+		}
 	}
 	if err := p.planAccount(ctx, r, cmp.Or(template.Spec.ServiceAccountName, template.Spec.DeprecatedServiceAccount)); err != nil {
 		return nil, err
 	}
-	if p.Kind == poolKind {
+	if p.pool != nil {
 		if err := p.planPool(ctx, r, object.Object); err != nil {
 			return nil, err
 		}
 	}
-	if app.Spec.UpdateStrategy.Type == string(appsv1.OnDeleteStatefulSetStrategyType) {
+	if err := p.planRights(ctx, r); err != nil {
+		return nil, err
+	}
+	if p.patchesApp() && app.Spec.UpdateStrategy.Type == string(appsv1.OnDeleteStatefulSetStrategyType) {
 		p.notef("The StatefulSet's update strategy is OnDelete, so each pod gets the token only after you delete it.")
 	}
 	if p.AppNamespace != p.Namespace {
@@ -99,8 +121,19 @@ func Read(ctx context.Context, c dynamic.Interface, request Request) (*Plan, err
 	} else if p.Kind != deploymentKind {
 		p.warnOfCannotWake(ctx, r)
 	}
+	if p.isEmpty() {
+		p.notef("Nothing is missing: the %s %s is already connected to the flow %s.", p.Kind.Name, p.Name, p.Flow)
+	}
 	return p, nil
 }
+
+func (p *Plan) patchesApp() bool {
+	return p.moves || slices.ContainsFunc(p.containers, func(c container) bool { return c.Token || c.CA })
+}
+
+func (p *Plan) appliesObjects() bool { return p.newAccount != nil || len(p.roles) > 0 || p.bind }
+
+func (p *Plan) isEmpty() bool { return !p.label && !p.appliesObjects() && !p.patchesApp() }
 
 func (p *Plan) notef(format string, args ...any) {
 	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
@@ -157,13 +190,15 @@ func (p *Plan) patchesMount(pod *corev1.PodSpec, at int, dir, ours string, suits
 			return false, fmt.Errorf("container %s mounts %s with a subPath, which misses rotations; remove that mount", c.Name, mount.MountPath)
 		}
 	}
-	if mount := mountAt(c, dir); mount != nil {
+	mount := mountAt(c, dir)
+	if mount != nil {
 		name = mount.Name
 	}
 	if slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == name && !suits(v) }) {
 		return false, fmt.Errorf("the volume %s does not hold what container %s needs at %s; remove it from the %s", name, c.Name, dir, p.Kind.Name)
 	}
-	return name == ours, nil
+	isComplete := mount != nil && slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == name })
+	return name == ours && !isComplete, nil
 }
 
 func mountAt(c corev1.Container, dir string) *corev1.VolumeMount {

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/client-go/dynamic/fake"
+	clienttesting "k8s.io/client-go/testing"
 	"sigs.k8s.io/yaml"
 )
 
@@ -32,8 +33,27 @@ const (
 		volumes: [{name: ca, configMap: {name: %s}}]`
 )
 
+// rights are the verbs that the fake cluster's reviews allow the caller ana, and every ServiceAccount.
+type rights struct{ caller, account []string }
+
+func (r rights) review(action clienttesting.Action) (bool, runtime.Object, error) {
+	review := action.(clienttesting.CreateAction).GetObject().(*unstructured.Unstructured)
+	verb, _, _ := unstructured.NestedString(review.Object, "spec", "resourceAttributes", "verb")
+	review.Object["status"] = map[schema.GroupVersionResource]any{
+		selfReviews:        map[string]any{"userInfo": map[string]any{"username": "ana"}},
+		selfAccessReviews:  map[string]any{"allowed": slices.Contains(r.caller, verb)},
+		localAccessReviews: map[string]any{"allowed": slices.Contains(r.account, verb), "reason": "allowed by RoleBinding all"},
+	}[action.GetResource()]
+	return true, review, nil
+}
+
 // script returns the notes and the script for a cluster with the flow and these objects.
 func script(t *testing.T, request Request, objects ...string) (notes, text string, err error) {
+	t.Helper()
+	return rights{caller: appVerbs}.script(t, request, objects...)
+}
+
+func (r rights) script(t *testing.T, request Request, objects ...string) (notes, text string, err error) {
 	t.Helper()
 	var stored []runtime.Object
 	for _, text := range append(objects, flow) {
@@ -44,7 +64,9 @@ func script(t *testing.T, request Request, objects ...string) (notes, text strin
 		stored = append(stored, object)
 	}
 	lists := map[schema.GroupVersionResource]string{roleBindings: "RoleBindingList", clusterRoleBindings: "ClusterRoleBindingList", pools: "WorkerPoolList"}
-	plan, err := Read(t.Context(), fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), lists, stored...), request)
+	cluster := fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), lists, stored...)
+	cluster.PrependReactor("create", "*", r.review)
+	plan, err := Read(t.Context(), cluster, request)
 	if err != nil {
 		return "", "", err
 	}
@@ -120,7 +142,7 @@ func TestPlans(t *testing.T) {
 
 var heredoc = regexp.MustCompile(`(?s)<<'EOF'\n(.*?)\nEOF\n`)
 
-func TestRepeatingPrintsTheSame(t *testing.T) {
+func TestRepeatingPrintsOnlyANote(t *testing.T) {
 	const cronJob = `{apiVersion: batch/v1, kind: CronJob, metadata: {name: web, namespace: shop}, spec: {jobTemplate: {spec: {template: {spec: {%s}}}}}}`
 	app, names := fmt.Sprintf(deployment, "shop", one), map[string]bool{}
 	for kind, c := range map[Kind]struct {
@@ -152,9 +174,9 @@ func TestRepeatingPrintsTheSame(t *testing.T) {
 		if err != nil || !strings.Contains(string(after), `"image":"web","name":"app","volumeMounts"`) {
 			t.Fatalf("patched to %s: %v", after, err)
 		}
-		_, second, err := script(t, request, append(strings.Split(parts[0][1], "\n---\n"), account, string(after))...)
-		if diff := cmp.Diff(first, second); err != nil || diff != "" {
-			t.Errorf("%s: error %v; (-first +second):\n%s", kind.Name, err, diff)
+		notes, second, err := script(t, request, append(strings.Split(parts[0][1], "\n---\n"), account, string(after))...)
+		if err != nil || second != "" || !strings.HasPrefix(notes, "Nothing is missing") {
+			t.Errorf("%s: error %v, notes %q, script:\n%s", kind.Name, err, notes, second)
 		}
 		for _, match := range regexp.MustCompile(`metadata:\n {2}name: (.*)`).FindAllStringSubmatch(parts[0][1], -1) {
 			names[match[1]] = true

@@ -10,32 +10,39 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// poolTokenSeconds lets a job submit late in a node drain. The kubelet renews a token at 80% of its
-// life, but not for a terminating pod. EKS allows no more than a day.
-const poolTokenSeconds = 24 * 3600
+func (p *Plan) poolPullsFromFlow() bool {
+	return p.pool != nil && p.AppNamespace == p.Namespace && slices.Contains(p.pool.Spec.Flows, p.Flow)
+}
+
+// hasRightFromSpec reports whether the app is a pool that needs no Role.
+func (p *Plan) hasRightFromSpec() bool { return p.poolPullsFromFlow() && p.pool.JobsMaySubmit() }
 
 // planPool checks that a pool keeps its flows, and plans its patch. object is the pool as it was read.
 func (p *Plan) planPool(ctx context.Context, r reader, object map[string]any) error {
-	p.pool = &v1alpha1.WorkerPool{}
-	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object, p.pool); err != nil {
-		return err
-	}
 	if err := p.checkFlowsAllowAccount(ctx, r); err != nil {
 		return err
 	}
+	if !p.patchesApp() {
+		return nil
+	}
 	account, _, _ := unstructured.NestedFieldNoCopy(object, "spec", "template", "spec", "serviceAccountName")
 	p.patchPool(account)
-	p.notef("Add the mounts to the pool's manifest too. `kubectl apply` replaces a pool's containers as a whole, which removes them.")
+	if !p.pool.JobsMaySubmit() {
+		p.notef("Add the mounts to the pool's manifest too. `kubectl apply` replaces a pool's containers as a whole, which removes them.")
+	}
+	if p.poolPullsFromFlow() && !p.Separate {
+		p.notef("Instead of all this, `jobsMaySubmit: Enabled` in the pool's spec lets it submit to each of its own flows.")
+	}
 	if p.pool.IsPaused() {
-		p.notef("The pool's rollouts are paused, so its workers get the token only after `workpulling rollout resume %s`.", p.Name)
+		p.notef("The pool's rollouts are paused, so the patch reaches its workers only after `workpulling rollout resume %s`.", p.Name)
 	}
 	return nil
 }
@@ -76,7 +83,7 @@ func (p *Plan) patchPool(account any) {
 			do("add", path+"/-", item)
 		}
 	}
-	if p.newAccount != nil && p.account != pod.ServiceAccountName {
+	if p.moves {
 		do("test", "/serviceAccountName", account)
 		do("add", "/serviceAccountName", p.account)
 	}
@@ -112,7 +119,7 @@ func (p *Plan) poolVolumes() (token, ca *corev1.Volume) {
 	token, ca = &corev1.Volume{}, &corev1.Volume{}
 	token.Name, ca.Name = p.Kind.volumeNames()
 	token.Projected = &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
-		Audience: runtimeconfig.TokenAudience, ExpirationSeconds: ptr.To[int64](poolTokenSeconds), Path: path.Base(runtimeconfig.TokenFile),
+		Audience: runtimeconfig.TokenAudience, ExpirationSeconds: ptr.To[int64](podbuilder.SubmitterTokenSeconds), Path: path.Base(runtimeconfig.TokenFile),
 	}}}}
 	ca.ConfigMap = &corev1.ConfigMapVolumeSource{Name: runtimeconfig.CAConfigMapName}
 	return token, ca

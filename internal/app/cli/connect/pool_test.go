@@ -102,8 +102,7 @@ func TestPatchedPoolHasTheFilesOfTheSDKs(t *testing.T) {
 
 		granted := strings.Split(heredoc.FindStringSubmatch(first)[1], "\n---\n")
 		_, second, err := script(t, splitters, append(granted, account, string(after))...)
-		g.Expect(first, err).To(gomega.HavePrefix(second))
-		g.Expect(second).NotTo(gomega.ContainSubstring("patch"))
+		g.Expect(second, err).To(gomega.BeEmpty())
 	}
 }
 
@@ -119,4 +118,29 @@ func TestPoolPatchFailsAfterAnotherEdit(t *testing.T) {
 	} {
 		g.Expect(applyPatch(g, text, workerPool("splitters", "flows: [files]", edited))).Error().To(gomega.MatchError(jsonpatch.ErrTestFailed), edited)
 	}
+}
+
+func TestAPoolWhoseJobsMaySubmitNeedsARoleOnlyForOtherFlows(t *testing.T) {
+	g := gomega.NewWithT(t)
+	own := workerPool("splitters", "flows: [files, orders], jobsMaySubmit: Enabled", one)
+	notes, text, err := rights{}.script(t, splitters, own)
+	g.Expect(text, err).To(gomega.BeEmpty())
+	g.Expect(notes).To(gomega.Equal("Nothing is missing: spec.jobsMaySubmit lets the pool splitters submit to its flow orders."))
+
+	separate := splitters
+	separate.Separate = true
+	g.Expect(script(t, separate, own)).Error().To(gomega.MatchError(gomega.ContainSubstring("remove that field")))
+
+	_, text, err = script(t, splitters, account, workerPool("splitters", "flows: [files], jobsMaySubmit: Enabled", "containers: [{name: a}, {name: b}]"))
+	g.Expect(text, err).To(gomega.And(gomega.ContainSubstring("kind: Role\n"), gomega.ContainSubstring("/serviceAccountName")))
+	g.Expect(text).NotTo(gomega.ContainSubstring("volume"))
+
+	front := splitters
+	front.AppNamespace = "front"
+	namesake := workerPool("splitters", "flows: [orders], jobsMaySubmit: Enabled", two)
+	_, text, err = script(t, front, strings.Replace(namesake, "namespace: shop", "namespace: front", 1))
+	g.Expect(text, err).To(gomega.ContainSubstring("kind: Role\n"), "the pool's own flow is in another namespace")
+
+	notes, _, err = script(t, splitters, account, workerPool("splitters", "flows: [orders]", one))
+	g.Expect(notes, err).To(gomega.ContainSubstring("`jobsMaySubmit: Enabled`"))
 }
