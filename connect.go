@@ -60,7 +60,7 @@ func locate(ctx context.Context, place runtimeconfig.Place, identity Identity, n
 		return peerInRun("workpulling-data/run", flow)
 	}
 	return transport.Peer{}, fmt.Errorf("workpulling: the flow %q was not found, because there is neither a token nor ./workpulling-data; "+
-		"prepare this pod with `workpulling connect`, or start `workpulling run` here", flow)
+		"prepare this pod with its pool's `jobsMaySubmit: Enabled` or with `workpulling connect`, or start `workpulling run` here", flow)
 }
 
 func peerInRun(runDir, flow string) (transport.Peer, error) {

@@ -2,19 +2,16 @@ package handler
 
 import (
 	"encoding/json"
-	"fmt"
 	"mime"
 	"strings"
 	"unicode"
 
 	"github.com/workpulling/workpulling/internal/base/textenc"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-const (
-	// maxErrorBytes is how much of a failure's body is searched for its message.
-	maxErrorBytes   = 4 << 10
-	maxExcerptRunes = 200
-)
+// maxErrorBytes is how much of a failure's body is searched for its message.
+const maxErrorBytes = 4 << 10
 
 // excerpt returns the message in the body of a failure as one printable line: the first line of
 // plain text, or the message member of a JSON object. Other bodies, such as HTML pages and the
@@ -50,5 +47,5 @@ func messageIn(body []byte) (message string) {
 
 func printableLine(line string) string {
 	words := strings.FieldsFunc(strings.ToValidUTF8(textenc.WithoutColor(line), "?"), func(r rune) bool { return !unicode.IsPrint(r) })
-	return fmt.Sprintf("%.*s", maxExcerptRunes, strings.Join(words, " "))
+	return protocol.ClipExcerpt(strings.Join(words, " "))
 }

@@ -60,7 +60,7 @@ func FuzzExcerpt(f *testing.F) {
 	f.Add("application/json", `{"error":"a\u0000"}`)
 	f.Fuzz(func(t *testing.T, contentType, body string) {
 		got := excerpt(contentType, []byte(body))
-		if !utf8.ValidString(got) || utf8.RuneCountInString(got) > maxExcerptRunes || strings.ContainsFunc(got, unicode.IsControl) {
+		if !utf8.ValidString(got) || got != protocol.ClipExcerpt(got) || strings.ContainsFunc(got, unicode.IsControl) {
 			t.Errorf("excerpt %q", got)
 		}
 	})

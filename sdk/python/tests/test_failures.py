@@ -42,6 +42,13 @@ def test_a_failure_has_its_message_and_the_end_of_its_traceback(depth, message):
     assert "_hooks.py" not in body.decode()
 
 
+def test_a_failure_keeps_the_remedy_of_a_missing_right():
+    message = "a" * 600 + " may not create workpullingflows/jobs of f; run `workpulling connect f`"
+    body = post(worker(lambda _: descend(30, ValueError(message)))).content
+    assert len(body) <= 1024
+    assert body.decode().split("\n")[0] == f"ValueError: {message}"
+
+
 @dataclasses.dataclass
 class Score:
     value: object

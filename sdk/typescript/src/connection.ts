@@ -78,7 +78,7 @@ const MAX_SOCKET_PATH = 100;
 const CONNECT_SECONDS = 5;
 const ANSWER_SECONDS = 45; // the intake answers 503 after 30 s without its queue
 const MAX_TIMER_MS = 2 ** 31 - 1;
-const CONNECT_ADVICE = "`workpulling connect` gives a pod its token and CA";
+const CONNECT_ADVICE = "a pool's `jobsMaySubmit: Enabled`, or `workpulling connect`, gives a pod its token and CA";
 
 export const ifExists = (path: string): string | undefined => (existsSync(path) ? path : undefined);
 

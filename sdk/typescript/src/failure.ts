@@ -6,6 +6,9 @@ import { isError } from "./errors.js";
 const STORED_BYTES = 1024;
 // It holds the 200 characters of a reason, and leaves room for frames.
 const SUMMARY_BYTES = 600;
+// The remedy is at the end of such a message.
+const MISSING_RIGHT = /workpullingflows\/jobs|jobsMaySubmit/;
+const MISSING_RIGHT_BYTES = 900;
 const CAUSE_BYTES = 120;
 const MAX_ERRORS = 4;
 
@@ -33,12 +36,15 @@ function framesOf({ stack }: Error): string[] {
 
 /** Returns the summary, followed by the top of the stacks of the error and its causes. The flow stores all of it. */
 export function reportOf(error: Error): string {
+  const summary = summaryOf(error);
+  const missesRight = MISSING_RIGHT.test(summary);
+  const maxErrors = missesRight ? 2 : MAX_ERRORS; // more would not fit beside the longer summary
   const errors = new Set([error]);
-  for (const each of errors) for (const cause of causesOf(each)) if (errors.size < MAX_ERRORS) errors.add(cause);
+  for (const each of errors) for (const cause of causesOf(each)) if (errors.size < maxErrors) errors.add(cause);
   const sections = [...errors].map((each) => ({
     text:
       each === error
-        ? clip(summaryOf(each), SUMMARY_BYTES)
+        ? clip(summary, missesRight ? MISSING_RIGHT_BYTES : SUMMARY_BYTES)
         : clip(`\ncaused by ${each.name}: ${each.message}`, CAUSE_BYTES),
     frames: framesOf(each),
   }));

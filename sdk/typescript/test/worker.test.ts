@@ -22,7 +22,9 @@ test("what a handler throws is the outcome", async (t) => {
     throw thrown;
   });
   const url = `http://${await listen(t, createServer(listener))}`;
+  const refusal = `${"a".repeat(600)} may not create workpullingflows/jobs of f; run workpulling connect f`;
   for (const [error, ...want] of [
+    [new Error(refusal), 500, `Error: ${refusal}`, null],
     [new TypeError("fetch failed", { cause: new Error("no café") }), 500, "TypeError: fetch failed: no café", null],
     [new AggregateError([new Error("a"), new Error("b")]), 500, "AggregateError: a; b", null],
     [undefined, 500, "Error: undefined", null],

@@ -3,7 +3,6 @@ package launcher
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -16,8 +15,6 @@ const (
 	plainText = "text/plain; charset=utf-8"
 	// maxLineBytes is where a line of the log is split.
 	maxLineBytes = 16 << 10
-	// maxReasonRunes is how much of standard error appears in a reason.
-	maxReasonRunes = 200
 )
 
 // resultBuffer keeps standard output while it is within the limit, and counts all of it.
@@ -91,7 +88,7 @@ func (e *errorLog) flush() {
 // lastLine returns the start of the last line that is not blank.
 func (e *errorLog) lastLine() string {
 	text := strings.TrimSpace(textenc.WithoutColor(string(e.tail)))
-	return fmt.Sprintf("%.*s", maxReasonRunes, textenc.Printable(text[strings.LastIndexAny(text, "\r\n")+1:]))
+	return protocol.ClipExcerpt(textenc.Printable(text[strings.LastIndexAny(text, "\r\n")+1:]))
 }
 
 // fill puts the end of standard error into a failure.

@@ -23,6 +23,8 @@ OWN_FRAME = f'  File "{os.path.dirname(__file__)}{os.sep}'
 
 _STORED_BYTES = 1024  # of a failure's body
 _MESSAGE_BYTES = 500
+_MISSING_RIGHT = re.compile(rb"workpullingflows/jobs|jobsMaySubmit")
+_MISSING_RIGHT_BYTES = 900  # the remedy is at the end of such a message
 _FRAME_BYTES = 300
 _EXPLANATION_BYTES = 200
 _CARETS = re.compile(r"^[ |]*[~^]+\n", re.MULTILINE)
@@ -111,7 +113,8 @@ def _with_traceback(message: bytes, error: BaseException) -> bytes:
     parts, ending = list(described.format()), list(described.format_exception_only())
     if parts[-len(ending) :] == ending:  # the body starts with the message, and a long one would displace the frames
         del parts[-len(ending) :]
-    message, frames = _clip(message, _MESSAGE_BYTES), b""
+    size = _MISSING_RIGHT_BYTES if _MISSING_RIGHT.search(message) else _MESSAGE_BYTES
+    message, frames = _clip(message, size), b""
     for part in reversed(parts):
         if part.startswith(OWN_FRAME):
             continue

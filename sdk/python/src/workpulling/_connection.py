@@ -30,7 +30,7 @@ MAX_LONG_POLLS = 100
 _MAX_OTHER_REQUESTS = 32
 # http.client would send a line break that a space follows, and its errors would quote the token.
 _HEADER_VALUE = re.compile(r"(?![ \t])[^\0\n\v\f\r\ud800-\udfff]*(?<![ \t])")
-_CONNECT_ADVICE = "`workpulling connect` gives a pod its token and CA"
+_CONNECT_ADVICE = "a pool's `jobsMaySubmit: Enabled`, or `workpulling connect`, gives a pod its token and CA"
 
 
 class Location(TypedDict, total=False):
