@@ -119,8 +119,7 @@ func (c jobClient) Result(ctx context.Context, id string) (Output, error) {
 func (c jobClient) WaitResult(ctx context.Context, id string) (Output, error) {
 	if c.forbidsWait(ctx) {
 		output, err := c.Result(ctx, id)
-		mayBeInOutbox := errors.Is(err, ErrUnknown) && outboxJobID.MatchString(id)
-		if errors.Is(err, ErrNotFinished) || mayBeInOutbox {
+		if errors.Is(err, ErrNotFinished) {
 			return Output{}, errWaitInJob
 		}
 		return output, err

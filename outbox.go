@@ -4,80 +4,126 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
-	"slices"
+	"net/url"
+	"reflect"
+	"runtime"
 	"strings"
 	"time"
 	"unicode/utf8"
 	"uuid"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/base/timetext"
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// Outbox is the PostgreSQL table from which the JobSource with a flow's name takes that flow's jobs.
+// Outbox is the PostgreSQL table from which a JobSource takes a flow's jobs.
 // `workpulling outbox FLOW` prints both.
 type Outbox struct {
 	// Flow is the flow's name, as for [Connect].
 	Flow string
-	// Table is "table" or "schema.table" (workpulling_outbox). Each flow needs its own.
+	// Table is "table" or "schema.table" (workpulling_outbox.jobs). Flows can share one.
 	Table string
 	// Client is needed only to read results.
 	Client *Client
 }
 
+// tables returns the names of the table and of its registry of flows.
+func (o Outbox) tables() (table, registry string) {
+	const schema = "workpulling_outbox"
+	switch o.Table {
+	case "", schema, schema + ".jobs":
+		return schema + ".jobs", schema + ".flows"
+	}
+	return o.Table, o.Table + "_flows"
+}
+
 // InTx returns a Submitter that inserts jobs into an outbox, and contacts only the database. A job runs if the
 // transaction commits, even if its flow is down until later. exec is the transaction's ExecContext in database/sql,
-// or its Exec in pgx. That of a database or a pool would commit the job at once.
+// or its Exec in pgx. That of a *sql.DB or a pgxpool.Pool would commit the job at once, and is ErrInvalid.
 //
-// The job's ID becomes a part of a longer one, which is in the receipt, and merges only jobs that are equal in all
-// but their trace. A delay counts from when the flow takes the job. The payload must be text, and Unique is ErrInvalid.
+// The job is the same as without a transaction, but its payload must be text, and its ID cannot begin with "|".
+// The receipt of a unique job has no ID, because the flow chooses the job after the commit.
 func InTx[R any](outbox Outbox, exec func(ctx context.Context, query string, args ...any) (R, error)) Submitter {
-	return txSubmitter{outbox: outbox, exec: func(ctx context.Context, query string, args ...any) error {
+	return txSubmitter{outbox: outbox, isPool: isPoolMethod(exec), exec: func(ctx context.Context, query string, args ...any) error {
 		_, err := exec(ctx, query, args...)
 		return err
 	}}
 }
 
+// isPoolMethod goes by the function's name, because a method value does not show its receiver.
+func isPoolMethod(exec any) bool {
+	name := runtime.FuncForPC(reflect.ValueOf(exec).Pointer()).Name()
+	return strings.HasPrefix(name, "database/sql.(*DB).") || strings.Contains(name, "/pgxpool.(*Pool).")
+}
+
 type txSubmitter struct {
 	outbox Outbox
+	isPool bool
 	exec   func(ctx context.Context, query string, args ...any) error
 }
 
+// outboxInsert fails at the id's cast unless a source has registered the flow. Only PostgreSQL has these
+// casts, so another database refuses it.
+const outboxInsert = `INSERT INTO %s (id, payload, content_type, key, attributes) VALUES (coalesce(` +
+	`(SELECT gen_random_uuid()::text FROM %s WHERE name = $1::text), ` +
+	`'no JobSource reads this outbox for the flow ' || $1::text)::uuid, ` +
+	`$2::text, nullif($3, ''), nullif($4, ''), $5::text::jsonb)`
+
 // Submit implements Submitter. It checks the job first, because a statement that fails aborts the transaction.
 func (s txSubmitter) Submit(ctx context.Context, job Job) (Receipt, error) {
+	if s.isPool {
+		return Receipt{}, fmt.Errorf("%w: a pool would write outside the transaction; give InTx the transaction's method", ErrInvalid)
+	}
 	reference := flowReference.FindStringSubmatch(s.outbox.Flow)
 	if reference == nil {
 		return Receipt{}, fmt.Errorf("%w: Outbox.Flow must be a flow's name, and is %q", ErrInvalid, s.outbox.Flow)
 	}
-	row, err := newOutboxRow(reference[2], job, time.Now()) //nolint:forbidigo // only orders the IDs
+	flow := reference[2]
+	job.ID = cmp.Or(job.ID, uuid.NewV7().String())
+	row, err := newOutboxRow(flow, job, time.Now()) //nolint:forbidigo // a delay counts from the call
 	if err != nil {
 		return Receipt{}, translated(err)
 	}
 	attributes, _ := json.Marshal(row.attributes) // strings always encode
-	table := cmp.Or(s.outbox.Table, "workpulling_outbox")
-	quoted := `"` + strings.NewReplacer(`"`, `""`, `.`, `"."`).Replace(table) + `"`
-	// Only PostgreSQL has these casts, so another database refuses the statement.
-	insert := "INSERT INTO " + quoted + " (id, payload, content_type, key, attributes)" +
-		" VALUES ($1::text::uuid, $2::text, nullif($3, ''), nullif($4, ''), $5::text::jsonb)"
-	if err := s.exec(ctx, insert, row.uuid, row.payload, row.contentType, row.key, string(attributes)); err != nil {
+	table, registry := s.outbox.tables()
+	insert := fmt.Sprintf(outboxInsert, quoteTable(table), quoteTable(registry))
+	if err := s.exec(ctx, insert, flow, string(job.Payload), row.contentType, row.key, string(attributes)); err != nil {
 		return Receipt{}, fmt.Errorf("workpulling: inserting a job into %s: %w; this needs an open PostgreSQL transaction, "+
-			"and the table that `workpulling outbox %s --sql` prints", table, err, row.flow)
+			"and what `workpulling outbox %[3]s --sql` and `workpulling outbox %[3]s` print", table, err, flow)
 	}
-	return Receipt{ID: row.jobID(), Verdict: Stored}, nil
+	if protocol.UniqueOf(row.attributes) != "" {
+		return Receipt{Verdict: Stored}, nil
+	}
+	return Receipt{ID: job.ID, Verdict: Stored}, nil
+}
+
+func quoteTable(name string) string {
+	return `"` + strings.NewReplacer(`"`, `""`, `.`, `"."`).Replace(name) + `"`
 }
 
 // WaitResult implements Submitter.
 func (s txSubmitter) WaitResult(ctx context.Context, id string) (Output, error) {
+	if id == "" {
+		return Output{}, fmt.Errorf("%w: a unique call in a transaction has no handle, because the flow chooses its job "+
+			"after the commit; to follow the job, submit it without a transaction", ErrInvalid)
+	}
 	if s.outbox.Client == nil {
 		return Output{}, errors.New("workpulling: to read a result, set Outbox.Client")
 	}
-	return s.outbox.Client.WaitResult(ctx, id)
+	if s.outbox.Client.forbidsWait(ctx) {
+		output, err := s.outbox.Client.WaitResult(ctx, id)
+		if errors.Is(err, ErrUnknown) {
+			err = errWaitInJob
+		}
+		return output, err
+	}
+	return awaitOutboxJob(ctx, s.outbox.Client, id)
 }
 
 // awaitOutboxJob is WaitResult for a job that may still be in the table.
@@ -97,72 +143,68 @@ func awaitOutboxJob(ctx context.Context, client Submitter, id string) (Output, e
 		}
 		if unknown {
 			err = fmt.Errorf("%w: its transaction is open or was rolled back, or its row waits in the outbox; "+
-				"check that `workpulling status` lists a source with the flow's name, which reads that table", ErrUnknown)
+				"`workpulling status` shows the flow's source", ErrUnknown)
 		}
 		return Output{}, errors.Join(err, ctx.Err())
 	}
 }
 
-// outboxRow is a job in an outbox.
+// outboxRow is a job in an outbox, without its payload.
 type outboxRow struct {
-	flow, uuid, payload, contentType, key string
-	attributes                            map[string]string
+	contentType, key string
+	attributes       map[string]string
 }
 
 func newOutboxRow(flow string, job Job, now time.Time) (outboxRow, error) {
-	if job.Options.isUnique() {
-		return outboxRow{}, fmt.Errorf("%w: a job in a transaction cannot be Unique", protocol.ErrInvalid)
+	if strings.HasPrefix(job.ID, jobid.Separator) {
+		return outboxRow{}, fmt.Errorf("%w: the ID of a job in a transaction cannot begin with %s", protocol.ErrInvalid, jobid.Separator)
 	}
 	if !utf8.Valid(job.Payload) || bytes.ContainsRune(job.Payload, 0) {
 		return outboxRow{}, fmt.Errorf("%w: the payload of a job in a transaction must be UTF-8 text without NUL", protocol.ErrInvalid)
 	}
 	headers := map[string]string{}
 	maps.Copy(headers, job.Options.addTo(job.Headers))
-	row := outboxRow{
-		flow: flow, uuid: outboxUUID(job.ID), payload: string(job.Payload),
-		contentType: headers[protocol.HeaderContentType], key: headers[protocol.HeaderKey],
+	if job.Options.Unique && protocol.UniqueOf(headers) == "" {
+		headers[protocol.HeaderUnique] = "true"
 	}
-	wire := protocol.Job{MessageID: row.uuid, Headers: headers, Payload: job.Payload}
+	wire := protocol.Job{MessageID: job.ID, Headers: headers, Payload: job.Payload}
 	if err := wire.Validate(protocol.MaxPayloadBytes); err != nil {
 		return outboxRow{}, err
 	}
-	if _, err := protocol.ParseSchedule(headers, now); err != nil {
+	if err := fixTimes(headers, now); err != nil {
 		return outboxRow{}, err
 	}
+	row := outboxRow{contentType: headers[protocol.HeaderContentType], key: headers[protocol.HeaderKey], attributes: headers}
 	delete(headers, protocol.HeaderContentType)
 	delete(headers, protocol.HeaderKey)
-	headers["workpulling-flow"] = flow // the source of another flow sets the row aside
-	row.attributes = headers
+	if unique := headers[protocol.HeaderUnique]; unique != "" {
+		headers[protocol.HeaderUnique] = url.PathEscape(unique) // the source reads it like an HTTP header
+	}
+	headers["workpulling-flow"] = flow
+	headers["workpulling-id"] = job.ID
 	return row, nil
 }
 
-// outboxUUID derives a UUID of version 8 from the user's ID. Without one, it returns one of version 7, which rises with the time.
-func outboxUUID(id string) string {
-	if id == "" {
-		return uuid.NewV7().String()
+// fixTimes checks the scheduling options, and turns their durations into times, because a row can wait in its
+// table. A unique job takes no time, so it keeps its delay.
+func fixTimes(headers map[string]string, now time.Time) error {
+	schedule, err := protocol.ParseSchedule(headers, now)
+	if err != nil {
+		return err
 	}
-	b := sha256.Sum256([]byte(id))
-	b[6] = 0x80 | b[6]&0x0f // the version
-	b[8] = 0x80 | b[8]&0x0f // the variant
-	return uuid.UUID(b[:16]).String()
-}
-
-// jobID returns the ID that the flow's source will give the row's job. It must agree with idOf in internal/source.
-func (r outboxRow) jobID() string {
-	const generation = ""
-	fields := []string{r.flow, generation, r.uuid, r.key, r.contentType}
-	for _, name := range slices.Sorted(maps.Keys(r.attributes)) {
-		if bare := strings.TrimPrefix(name, protocol.HeaderCloudEvent); bare != protocol.HeaderTraceParent && bare != protocol.HeaderTraceState {
-			fields = append(fields, name, r.attributes[name])
+	isUnique := protocol.UniqueOf(headers) != ""
+	for name := range maps.Clone(headers) {
+		switch option := protocol.OptionOf(name); {
+		case isUnique && (option == protocol.HeaderNotBefore || option == protocol.HeaderExpires):
+			return fmt.Errorf("%w: a unique job can have a delay, but not the option %s", protocol.ErrInvalid, option)
+		case option == protocol.HeaderExpires:
+			headers[name] = timetext.FormatTime(schedule.Expires)
+		case option == protocol.HeaderDelay && !isUnique:
+			delete(headers, name)
+			if schedule != nil && !schedule.NotBefore.IsZero() {
+				headers[protocol.HeaderNotBefore] = timetext.FormatTime(schedule.NotBefore)
+			}
 		}
 	}
-	sum := sha256.New()
-	for _, field := range fields {
-		fmt.Fprintf(sum, "%d:%s", len(field), field)
-	}
-	fmt.Fprint(sum, ".", r.payload)
-	return fmt.Sprintf("%s|%s|%x", r.flow, r.uuid, sum.Sum(nil)[:12])
+	return nil
 }
-
-// outboxJobID matches what jobID returns, but not the job of a row with the table's default id, whose version is 4.
-var outboxJobID = regexp.MustCompile(`^[a-z0-9-]+\|[0-9a-f-]{14}[78][0-9a-f-]{21}\|[0-9a-f]{24}$`)

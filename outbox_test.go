@@ -2,13 +2,14 @@ package workpulling
 
 import (
 	"context"
-	"encoding/json"
+	"database/sql"
 	"errors"
 	"maps"
-	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/workpulling/workpulling/internal/testkit"
 )
@@ -24,35 +25,54 @@ func (s *statements) Exec(_ context.Context, query string, _ ...any) (struct{}, 
 	return struct{}{}, s.err
 }
 
-func TestOutboxRowsGetTheSourcesJobIDs(t *testing.T) {
-	var vectors []struct {
-		Flow, UserID, UUID, Key, ContentType, Payload, JobID string
-		Attributes                                           map[string]string
-	}
-	file, err := os.ReadFile("internal/source/testdata/job-ids.json")
-	wantError(t, err, nil)
-	wantError(t, json.Unmarshal(file, &vectors), nil)
-	equal(t, len(vectors) > 0, true)
-	for _, v := range vectors {
-		headers := maps.Clone(v.Attributes)
-		delete(headers, "workpulling-flow")
-		if v.ContentType != "" {
-			headers["content-type"] = v.ContentType
-		}
-		row, err := newOutboxRow(v.Flow, Job{ID: v.UserID, Headers: headers, Payload: []byte(v.Payload), Options: JobOptions{Key: v.Key}}, time.Time{})
-		wantError(t, err, nil)
-		if v.UserID == "" {
-			row.uuid = v.UUID
-		}
-		equal(t, row.attributes, v.Attributes)
-		equal(t, row.jobID(), v.JobID)
+func TestOutboxRowHasTheIDAndTimes(t *testing.T) {
+	now := time.Date(2030, 1, 2, 3, 0, 0, 0, time.UTC)
+	for name, c := range map[string]struct {
+		job  Job
+		want map[string]string
+	}{
+		"durations": {
+			Job{Options: JobOptions{Delay: time.Minute, ExpiresIn: time.Hour, Key: "k"}},
+			map[string]string{"workpulling-not-before": "2030-01-02T03:01:00Z", "workpulling-expires": "2030-01-02T04:00:00Z"},
+		},
+		"headers": {
+			Job{Headers: map[string]string{"ce-type": "a", "ce-workpullingdelay": "60"}},
+			map[string]string{"ce-type": "a", "workpulling-not-before": "2030-01-02T03:01:00Z"},
+		},
+		"unique name": {Job{Options: JobOptions{UniqueName: "%41"}}, map[string]string{"workpulling-unique": "name=%2541"}},
+		"no delay":    {Job{Headers: map[string]string{"workpulling-delay": "0"}}, map[string]string{}},
+		"unique": {
+			Job{Options: JobOptions{Unique: true, Delay: time.Second}},
+			map[string]string{"workpulling-unique": "true", "workpulling-delay": "1s"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.job.ID = "order é"
+			c.job.Payload = []byte("1")
+			row, err := newOutboxRow("shop", c.job, now)
+			wantError(t, err, nil)
+			maps.Copy(c.want, map[string]string{"workpulling-flow": "shop", "workpulling-id": "order é"})
+			equal(t, row.attributes, c.want)
+			equal(t, row.key, c.job.Options.Key)
+		})
 	}
 }
 
-func TestDefaultIDsOfAnOutboxRiseWithTheTime(t *testing.T) {
-	first, second := outboxUUID(""), outboxUUID("")
-	equal(t, first < second, true)
-	equal(t, first[14:15], "7")
+func TestPoolIsNoTransaction(t *testing.T) {
+	outbox := Outbox{Flow: "shop"}
+	for _, pool := range []Submitter{InTx(outbox, new(sql.DB).ExecContext), InTx(outbox, new(pgxpool.Pool).Exec)} {
+		_, err := pool.Submit(t.Context(), Job{Payload: []byte("1")})
+		wantError(t, err, ErrInvalid)
+	}
+}
+
+func TestUniqueCallInATransactionHasNoHandle(t *testing.T) {
+	tx := InTx(Outbox{Flow: "shop"}, new(statements).Exec)
+	handle, err := NewTask[int, int]("square", nil).Submit(t.Context(), tx, 2, JobOptions{Unique: true})
+	wantError(t, err, nil)
+	equal(t, handle.ID, "")
+	_, err = handle.Result(t.Context())
+	wantError(t, err, ErrInvalid)
 }
 
 func TestInvalidJobLeavesTheTransactionAlone(t *testing.T) {
@@ -61,13 +81,14 @@ func TestInvalidJobLeavesTheTransactionAlone(t *testing.T) {
 		flow string
 		job  Job
 	}{
-		"no flow":      {"", Job{Payload: text}},
-		"unique":       {"shop", Job{Payload: text, Options: JobOptions{Unique: true}}},
-		"priority":     {"shop", Job{Payload: text, Options: JobOptions{Priority: "urgent"}}},
-		"NUL in a key": {"shop", Job{Payload: text, Options: JobOptions{Key: "a\x00"}}},
-		"NUL":          {"shop", Job{Payload: []byte{0}}},
-		"binary":       {"shop", Job{Payload: []byte{0xff}}},
-		"empty":        {"shop", Job{}},
+		"no flow":             {"", Job{Payload: text}},
+		"expiring unique job": {"shop", Job{Payload: text, Options: JobOptions{Unique: true, ExpiresIn: time.Hour}}},
+		"full ID":             {"shop", Job{ID: "|a|b", Payload: text}},
+		"priority":            {"shop", Job{Payload: text, Options: JobOptions{Priority: "urgent"}}},
+		"NUL in a key":        {"shop", Job{Payload: text, Options: JobOptions{Key: "a\x00"}}},
+		"NUL":                 {"shop", Job{Payload: []byte{0}}},
+		"binary":              {"shop", Job{Payload: []byte{0xff}}},
+		"empty":               {"shop", Job{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var tx statements
@@ -83,8 +104,9 @@ func TestFailedInsertNamesTheTableAndTheRemedy(t *testing.T) {
 	outbox := Outbox{Flow: "team/shop", Table: `app.Out"box`}
 	_, err := InTx(outbox, tx.Exec).Submit(t.Context(), Job{Payload: []byte("1")})
 	wantError(t, err, tx.err)
-	equal(t, strings.Contains(err.Error(), "PostgreSQL transaction, and the table that `workpulling outbox shop --sql`"), true)
+	equal(t, strings.Contains(err.Error(), "PostgreSQL transaction, and what `workpulling outbox shop --sql`"), true)
 	equal(t, strings.HasPrefix(tx.queries[0], `INSERT INTO "app"."Out""box" (`), true)
+	equal(t, strings.Contains(tx.queries[0], ` FROM "app"."Out""box_flows" `), true)
 }
 
 // lateFlow answers with its error until it is ready.
@@ -118,12 +140,10 @@ func TestHandleOfATransactionWaitsForTheFlow(t *testing.T) {
 			testkit.Synctest(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
-				submitted, err := NewTask[int, int]("square", nil).Submit(ctx, InTx(Outbox{Flow: "shop"}, new(statements).Exec), 2)
-				wantError(t, err, nil)
-				got, err := Handle[int]{ID: submitted.ID, Client: lateFlow{err: c.answer, ready: time.Now().Add(c.lasts)}}.Result(ctx)
+				got, err := awaitOutboxJob(ctx, lateFlow{err: c.answer, ready: time.Now().Add(c.lasts)}, "a")
 				if c.want == nil {
 					wantError(t, err, nil)
-					equal(t, got, 4)
+					equal(t, string(got.Body), "4")
 				}
 				for _, want := range c.want {
 					wantError(t, err, want)
@@ -131,10 +151,4 @@ func TestHandleOfATransactionWaitsForTheFlow(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestHandleOfAnotherOutboxRowDoesNotWait(t *testing.T) {
-	const id = "shop|6f9619ff-8b86-4011-b42d-00c04fc964ff|0123456789abcdef01234567"
-	_, err := Handle[int]{ID: id, Client: lateFlow{err: ErrUnknown, ready: time.Now().Add(time.Minute)}}.Result(t.Context())
-	wantError(t, err, ErrUnknown)
 }

@@ -25,12 +25,8 @@ func (t Task[In, Out]) Submit(ctx context.Context, to Submitter, in In, options 
 	if err != nil {
 		return Handle[Out]{Client: to}, err
 	}
-	if _, inTx := to.(txSubmitter); inTx {
-		job.ID = t.id // an outbox makes its own default
-	}
 	receipt, err := to.Submit(ctx, job)
-	merged := job.Options.isUnique() && receipt.ID != ""
-	if merged || outboxJobID.MatchString(receipt.ID) {
+	if job.Options.isUnique() && err == nil {
 		job.ID = receipt.ID
 	}
 	isRepeatExpected := t.id == "" || receipt.resent || callerHasRunBefore(ctx)
@@ -97,14 +93,9 @@ type Handle[Out any] struct {
 // Result waits for the job and returns its result. The errors are those of Client.WaitResult, but it
 // waits at least two minutes for an unavailable flow. A result that does not fit Out is ErrNoResult.
 //
-// For a job from [InTx], it waits until ctx ends, also while the flow is down or does not know the job, as after a rollback.
+// If Client is from [InTx], it waits until ctx ends, also while the flow is down or does not know the job, as after a rollback.
 func (h Handle[Out]) Result(ctx context.Context) (out Out, err error) {
-	var output Output
-	if outboxJobID.MatchString(h.ID) {
-		output, err = awaitOutboxJob(ctx, h.Client, h.ID)
-	} else {
-		output, err = h.Client.WaitResult(jobs.WithRetryLimit(ctx, 2*time.Minute), h.ID)
-	}
+	output, err := h.Client.WaitResult(jobs.WithRetryLimit(ctx, 2*time.Minute), h.ID)
 	if err != nil {
 		return out, err
 	}

@@ -64,13 +64,12 @@ func TestUniqueNameIsRefused(t *testing.T) {
 	job, err := index.Job(7, named)
 	wantError(t, err, nil)
 	for name, call := range map[string]func() error{
-		"with an ID":       func() error { _, err := index.WithID("a").Submit(t.Context(), p, 7, named); return err },
-		"unprintable":      func() error { _, err := index.Submit(t.Context(), p, 7, JobOptions{UniqueName: "a\n"}); return err },
-		"in SubmitAsync":   func() error { _, err := p.SubmitAsync(t.Context(), job); return err },
-		"in SubmitBatch":   func() error { return p.SubmitBatch(t.Context(), job)[0].Err },
-		"in Replace":       func() error { _, err := p.Replace(t.Context(), job); return err },
-		"in a fan-out":     func() error { _, err := p.FanOut(t.Context(), "b", []Job{job}, Job{}); return err },
-		"in a transaction": func() error { _, err := newOutboxRow("shop", job, time.Now()); return translated(err) },
+		"with an ID":     func() error { _, err := index.WithID("a").Submit(t.Context(), p, 7, named); return err },
+		"unprintable":    func() error { _, err := index.Submit(t.Context(), p, 7, JobOptions{UniqueName: "a\n"}); return err },
+		"in SubmitAsync": func() error { _, err := p.SubmitAsync(t.Context(), job); return err },
+		"in SubmitBatch": func() error { return p.SubmitBatch(t.Context(), job)[0].Err },
+		"in Replace":     func() error { _, err := p.Replace(t.Context(), job); return err },
+		"in a fan-out":   func() error { _, err := p.FanOut(t.Context(), "b", []Job{job}, Job{}); return err },
 	} {
 		t.Run(name, func(t *testing.T) { wantError(t, call(), ErrInvalid) })
 	}

@@ -86,8 +86,11 @@ var _ = Describe("The manifests of the command outbox", Label("outbox"), func() 
 		}
 
 		By("letting only the app cancel")
-		delayed, err := square.Submit(ctx, workpulling.InTx(workpulling.Outbox{Flow: "shop"}, pool.Exec), 1, workpulling.JobOptions{Delay: time.Hour})
-		Expect(err).NotTo(HaveOccurred())
+		var delayed workpulling.Handle[int]
+		Expect(pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) (err error) {
+			delayed, err = square.Submit(ctx, workpulling.InTx(workpulling.Outbox{Flow: "shop"}, tx.Exec), 1, workpulling.JobOptions{Delay: time.Hour})
+			return err
+		})).To(Succeed())
 		Eventually(app.rows).WithContext(ctx).Should(BeZero())
 		Expect(b.get(ctx, "create", "rolebinding", "tenant", "--clusterrole=workpulling-app", "--serviceaccount="+b.namespace+":tenant")).Error().NotTo(HaveOccurred())
 		b.outboxClient(ctx, "tenant").expect(ctx, http.StatusForbidden, http.MethodDelete, path(delayed.ID))

@@ -90,7 +90,16 @@ func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
 		return handle
 	}
 
+	tx := beginPgx(t, url, outbox)
+	if _, err := echo.Submit(ctx, tx, ""); err == nil || !strings.Contains(err.Error(), "no JobSource reads this outbox") {
+		t.Errorf("without a source: %v", err)
+	}
+	must(t, tx.rollback())
+	_, err = connect(t, url).Exec(ctx, "INSERT INTO "+pgx.Identifier{tableName + "_flows"}.Sanitize()+" VALUES ('shop')")
+	must(t, err)
+
 	// The flow starts only after these transactions.
+	unique := workpulling.JobOptions{UniqueName: "é %41", Delay: time.Hour}
 	results := map[string]workpulling.Handle[string]{}
 	var rolledBack, delayed []string
 	for driver, begin := range map[string]func(*testing.T, string, workpulling.Outbox) transaction{"pgx": beginPgx, "sql": beginSQL} {
@@ -102,6 +111,7 @@ func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
 		delayed = append(delayed, submit(tx, echo, "later", workpulling.JobOptions{Delay: time.Hour}).ID)
 		text := driver + ": 100% größer, it's $1"
 		results[text] = submit(tx, echo, text, workpulling.JobOptions{Key: "é", Priority: workpulling.PriorityHigh})
+		submit(tx, echo, driver, unique)
 		results["same"] = submit(tx, echo.WithID("order-17"), "same", workpulling.JobOptions{})
 		must(t, tx.commit())
 
@@ -121,6 +131,15 @@ func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
 		if diff := cmp.Diff(`"`+text+`"`, result); diff != "" {
 			t.Error(diff)
 		}
+	}
+	_, err = echo.WithID("order-17").Submit(ctx, client, "same")
+	must(t, err)
+	_, err = echo.Submit(ctx, client, "direct", unique)
+	must(t, err)
+	counts, err := client.Counts(ctx, "echo")
+	must(t, err)
+	if want := int64(len(delayed) + 1); counts.Scheduled != want {
+		t.Errorf("%d jobs are scheduled, want %d: the delayed ones and one for all unique calls", counts.Scheduled, want)
 	}
 	for _, id := range delayed {
 		if _, err := client.Result(ctx, id); !errors.Is(err, workpulling.ErrNotFinished) {
