@@ -79,8 +79,10 @@ def perform(request: dict[str, Any]) -> object:
             return settle(collect(member.aresults(argument))) if is_async else list(member.results(argument))
         case "batchCounts":
             return vars(settle(client.batch(argument).counts()))
+        case "batchCancel":
+            return settle(client.batch(argument).cancel())
         case "counts":
-            counts = settle(client.counts())
+            counts = settle(client.counts(**options))
             return vars(counts) | {"deadLetters": counts.dead_letters}
         case "jobs":
             jobs = client.jobs(**options)

@@ -12,6 +12,7 @@ interface Request {
     | "map"
     | "batch"
     | "batchCounts"
+    | "batchCancel"
     | "results"
     | "counts"
     | "jobs"
@@ -20,7 +21,8 @@ interface Request {
     | "status"
     | "wait"
     | "result"
-    | "cancel";
+    | "cancel"
+    | "retry";
   argument: unknown;
   options: {
     retryFor?: number;
@@ -85,8 +87,10 @@ async function perform(request: Request): Promise<unknown> {
       return Array.fromAsync(tasksOf(retryFor).square.results(argument as string));
     case "batchCounts":
       return client.batch(argument as string).counts();
+    case "batchCancel":
+      return client.batch(argument as string).cancel();
     case "counts":
-      return client.counts();
+      return client.counts(options);
     case "jobs":
       return Array.fromAsync(client.jobs(options));
     case "warnings":

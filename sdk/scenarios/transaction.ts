@@ -11,7 +11,7 @@ const TEXT = "100% größer 📦 ' \" \\ $1 \0 \ud800";
 const KEY = "kunde é/%41";
 const SPAN = { traceId: "0af7651916cd43dd8448eb211c80319c", spanId: "b7ad6b7169203331", traceFlags: 1 };
 
-function shop(options?: AppOptions): { app: App; confirm: Task<string, { text: string }> } {
+function shop(options?: AppOptions): { app: App; confirm: Task<string, { text: string; id?: string }> } {
   const app = new App("shop", options);
   const confirm = app.task("bestätigen 100%", (text: string) => {
     const job = currentJob();
@@ -26,10 +26,13 @@ async function submit(connectionString?: string): Promise<void> {
   propagation.setGlobalPropagator(new W3CTraceContextPropagator());
   const pool = new pg.Pool({ connectionString });
   const transaction = await pool.connect();
-  const { app, confirm } = shop(); // it has no address, and no run has started
+  // No run has started.
+  const { app, confirm } = shop({ socket: "workpulling-data/run/intake.sock", retryFor: 0 });
 
   const withoutTable = shop({ outbox: 'public.no"ne' }).confirm.submit("lost", { transaction });
   await assert.rejects(withoutTable, { name: "ConfigurationError", message: /`workpulling outbox shop`/ });
+  await assert.rejects(confirm.submit("lost", { transaction }), { name: "ConfigurationError", message: /JobSource/ });
+  await transaction.query("INSERT INTO workpulling_outbox.flows VALUES ('shop')"); // as if its source had run before
   await transaction.query("BEGIN READ ONLY");
   await assert.rejects(confirm.submit("read only", { transaction }), { code: "25006" });
   await transaction.query("ROLLBACK");
@@ -45,20 +48,24 @@ async function submit(connectionString?: string): Promise<void> {
   const dated = await confirm.submit("dated", { transaction, notBefore: new Date(Date.now() + 3600_000) });
   const order = confirm.options({ transaction, id: "bestellung-ü", key: KEY, priority: "high" });
   const job = await context.with(trace.setSpanContext(context.active(), SPAN), () => order.submit(TEXT));
-  assert.equal((await order.submit(TEXT)).id, job.id);
-  const last = await order.submit("same id, other input");
+  assert.equal((await order.submit(TEXT)).id, "bestellung-ü");
+  const unique = confirm.options({ unique: "é %41", delay: 3600 });
+  for (const text of ["first", "second"]) await unique.submit(text, { transaction });
+  const last = await confirm.submit("last", { transaction, id: "|like|a full id" });
   await transaction.query("COMMIT");
 
-  const rebuilt = shop({ socket: "workpulling-data/run/intake.sock", retryFor: 0 }).confirm.job(job.id);
-  await assert.rejects(rebuilt.status(), { name: "Unavailable" });
-  const result = rebuilt.result();
+  await assert.rejects(job.status(), { name: "Unavailable" });
+  const result = job.result();
   console.log("committed"); // the test now starts the flow
   assert.deepEqual(await result, { text: TEXT, id: job.id, key: KEY, priority: "high", traceId: SPAN.traceId });
-  assert.equal((await last.result()).text, "same id, other input");
+  assert.equal((await last.result()).id, last.id);
+  assert.equal((await order.submit(TEXT, { transaction: false })).id, job.id);
+  assert.equal((await confirm.submit("last", { id: "|like|a full id" })).id, last.id);
+  const merged = await unique.submit("third");
   for (const waiting of [delayed, dated]) assert.equal((await waiting.status()).phase, "scheduled");
   await assert.rejects(rolledBack.result({ timeout: 0.2 }), { name: "NotFinished", message: /rolled back/ });
   const ids = await Array.fromAsync(app.client.jobs(), ({ id }) => id);
-  assert.deepEqual(ids.sort(), [delayed.id, dated.id, job.id, last.id].sort());
+  assert.deepEqual(ids.sort(), [delayed.id, dated.id, job.id, last.id, merged.id].sort());
 
   // With the flow up, the wait begins before the commit.
   await transaction.query("BEGIN");

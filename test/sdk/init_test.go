@@ -18,7 +18,7 @@ import (
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 
-var slow = flag.Bool("slow", false, "also type-check the projects of init --tasks, and vendor the Go one")
+var slow = flag.Bool("slow", false, "also type-check the projects of init --tasks, vendor the Go one, and test the database adapters")
 
 var printedStep = regexp.MustCompile(`(?m)^ {2}(.+)$`)
 

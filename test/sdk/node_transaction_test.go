@@ -12,6 +12,7 @@ import (
 
 	. "github.com/onsi/gomega"
 
+	"github.com/workpulling/workpulling/internal/source/outbox"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/internal/testkit/testpostgres"
 )
@@ -34,9 +35,7 @@ func TestNodePostgresTransactions(t *testing.T) {
 	program := beds(t)["typescript"].command("transaction")
 	server := testpostgres.Start(t)
 	database := server.Database(t)
-	table, err := os.ReadFile("../../internal/source/outbox/table.sql")
-	g.Expect(err).NotTo(HaveOccurred())
-	g.Expect(server.Exec(t.Context(), database, "SET ROLE "+testpostgres.User+";"+string(table))).To(Succeed())
+	g.Expect(server.Exec(t.Context(), database, "SET ROLE "+testpostgres.User+";"+outbox.SQL("", ""))).To(Succeed())
 
 	worker, err := json.Marshal(append(program, "serve"))
 	g.Expect(err).NotTo(HaveOccurred())

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -95,7 +96,7 @@ func (r *recipe) query(sql string) string {
 func (r *recipe) jobs(task, state string) []string {
 	var lines []string
 	for line := range strings.Lines(r.enter("workpulling jobs list shop --data workpulling-data --type " + task + " --state " + state)) {
-		if strings.Contains(line, "|") {
+		if slices.Contains(strings.Fields(line), task) {
 			lines = append(lines, line)
 		}
 	}
@@ -209,11 +210,12 @@ func testTransaction(r *recipe) {
 		}
 		r.enter(command)
 	}
+	r.Eventually(r.query, testkit.Timeout).WithArguments("SELECT name FROM workpulling_outbox.flows").Should(Equal("shop"))
 	r.Expect(r.enter(`python3 -c 'from app import place_order; place_order(16, 0)' 2>&1 || true`)).To(ContainSubstring("CheckViolation"))
 	r.enter(r.command("place_order"))
 
 	r.awaitLog("confirming order 17")
-	r.Eventually(r.query, testkit.Timeout).WithArguments("SELECT count(*) FROM workpulling_outbox").Should(Equal("0"))
+	r.Eventually(r.query, testkit.Timeout).WithArguments("SELECT count(*) FROM workpulling_outbox.jobs").Should(Equal("0"))
 	r.Expect(r.query("SELECT id FROM orders")).To(Equal("17"))
 	// The outbox is empty, so the flow has all the jobs that it will get.
 	r.awaitJobs("confirm", "succeeded", 1)

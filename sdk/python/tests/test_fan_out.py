@@ -57,6 +57,10 @@ def interrupted() -> str:
     return square.batch(numbers(), then=total.prepare()).id
 
 
+def name_of(batch):
+    return batch.id.removeprefix("%app|")
+
+
 def test_a_retry_in_another_order_stores_only_the_missing_members():
     with capture(app, raise_errors=False) as jobs:
         interrupted.submit()
@@ -110,15 +114,41 @@ def test_a_cancelled_member_holds_the_final_step_until_its_own_run():
         assert [outcome.result for outcome in jobs.run()] == [4]
         with pytest.raises(NotFinished, match=r"held by the member .* cancelled"):
             total.job(jobs.submitted[2].id).wait()
-        assert square.batch([1, 2], then=total.prepare(), resume=batch.id) == batch
+        assert square.batch([1, 2], then=total.prepare(), resume=name_of(batch)) == batch
         assert len(jobs.submitted) == 3
         assert "JobCancelled" in str(jobs.submitted[2].run().error)
+
+
+@pytest.mark.parametrize("eager", [False, True])
+def test_retry_repeats_a_dead_letter_and_releases_a_held_step(eager):
+    with capture(app, eager=eager, raise_errors=False) as jobs:
+        square.batch([-1, 2], then=total.prepare())
+        jobs.run()
+        failed, _, step = jobs.submitted
+        assert (app.client.counts(type="square").dead_letters, app.client.counts(type="total").dead_letters) == (1, 0)
+        assert square.job(failed.id).retry()  # it starts at its first attempt again, and so fails
+        assert [outcome.state for outcome in jobs.run()] == ([] if eager else ["failed"])
+        assert step.outcome is None
+        assert total.job(step.id).retry()
+        jobs.run()
+        assert step.outcome is not None
+
+
+def test_a_batch_is_cancelled_with_its_final_step():
+    with capture(app) as jobs:
+        batch = square.batch([1, 2], then=total.prepare())
+        assert jobs.submitted[-1].id == f"|then|%app|{name_of(batch)}"
+        app.client.batch(name_of(batch)).cancel()
+        assert (batch.counts().cancelled, jobs.run()) == (2, [])
+        assert not square.job(jobs.submitted[0].id).retry()
+        with pytest.raises(InvalidRequest, match="name of a batch"):
+            square.batch([1], resume=batch.id)
 
 
 def test_a_member_that_the_last_call_has_not_repeated_holds_the_final_step():
     with capture(app) as jobs:
         earlier = square.batch([1, 2])
-        square.batch([2, 3], then=total.prepare(), resume=earlier.id)
+        square.batch([2, 3], then=total.prepare(), resume=name_of(earlier))
         assert [outcome.result for outcome in jobs.run()] == [1, 4, 9]
         with pytest.raises(NotFinished, match="did not repeat 1 of the members"):
             total.job(jobs.submitted[3].id).wait()
@@ -134,7 +164,7 @@ def test_a_replaced_member_releases_the_final_step(eager):
         if not eager:
             jobs.run()
         assert jobs.submitted[2].outcome.result == 13
-        square.batch([-1, 2], then=total.prepare(), resume=batch.id)
+        square.batch([-1, 2], then=total.prepare(), resume=name_of(batch))
         assert len(jobs.submitted) == 4
 
 
@@ -152,7 +182,7 @@ def test_a_failed_call_can_be_repeated_under_the_name_that_all_sdks_use(in_job):
         with pytest.raises(InvalidRequest, match="payload 2"):
             square.batch([1, "2"], then=total.prepare("x"), name="a b")
         assert jobs.submitted == []
-        assert square.batch([1, 2], then=total.prepare("x"), name="a b").id == f"a-b-{digest[:24]}"
+        assert square.batch([1, 2], then=total.prepare("x"), name="a b").id == f"%app|a-b-{digest[:24]}"
 
 
 def test_a_failed_member_holds_the_final_step():

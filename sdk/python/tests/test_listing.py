@@ -8,7 +8,7 @@ from urllib.parse import parse_qs
 import pytest
 from test_client import intake
 
-from workpulling import AccessDenied, AsyncClient, Client, InvalidRequest, Unavailable
+from workpulling import AccessDenied, AsyncClient, Client, InvalidRequest, NotFound, Unavailable
 
 NOON = datetime.datetime(2030, 1, 2, 12, tzinfo=datetime.UTC)
 JOB = {"id": "a", "state": "confirmed", "attempts": 0}
@@ -41,8 +41,8 @@ def test_an_age_is_the_same_time_on_each_page(since):
 @pytest.mark.parametrize(
     ("call", "status", "body", "kind", "text"),
     [
-        ("counts", 403, {"type": "forbidden"}, AccessDenied, "--verb=browse"),
-        ("jobs", 403, {"type": "forbidden"}, AccessDenied, "--verb=browse"),
+        ("counts", 403, {"type": "forbidden"}, AccessDenied, "workpulling connect f"),
+        ("jobs", 403, {"type": "forbidden"}, AccessDenied, "workpulling connect f"),
         ("jobs", 400, {"detail": 'the parameter "since" is not one of [key]'}, InvalidRequest, "upgrade the flow"),
         ("jobs", 400, {"detail": "no such state"}, InvalidRequest, "^no such state$"),
         ("counts", 200, {"state": "Loading"}, Unavailable, "Loading; try again"),
@@ -51,3 +51,13 @@ def test_an_age_is_the_same_time_on_each_page(since):
 def test_a_refusal_names_the_remedy(call, status, body, kind, text):
     with intake((status, {}, json.dumps(body))) as server, pytest.raises(kind, match=text):
         list(getattr(Client("f", url=server.url), call)())
+
+
+def test_a_producer_of_0_7_is_told_from_an_unknown_job():
+    with intake((404, {}, ""), (404, {}, ""), (404, {}, '{"type": "not-found"}')) as server:
+        client = Client("f", url=server.url)
+        for call in (lambda: client.counts(type="send"), client.job("a").retry):
+            with pytest.raises(InvalidRequest, match="update the flow's producer"):
+                call()
+        with pytest.raises(NotFound):
+            client.job("a").retry()

@@ -2,16 +2,13 @@
 
 import asyncio
 import datetime
-import json
-from pathlib import Path
+import types
 
 import pytest
 
 from workpulling import App, Client, InvalidRequest, current_job
-from workpulling._outbox import Row, row_id
 from workpulling.testing import capture, run_job
 
-VECTORS = json.loads((Path(__file__).parents[3] / "internal/source/testdata/job-ids.json").read_bytes())
 NOW = datetime.datetime.now(datetime.UTC)
 HOUR = datetime.timedelta(hours=1)
 
@@ -29,14 +26,7 @@ def place(order: int) -> None:
     confirm.options(transaction=connection).submit(order)
 
 
-@pytest.mark.parametrize("vector", VECTORS)
-def test_ids_agree_with_the_source(vector):
-    id = row_id(vector["userId"]) if vector["userId"] else vector["uuid"]
-    row = Row(vector["flow"], id, vector["payload"], vector["contentType"], vector["key"], vector["attributes"])
-    assert (id, row.job_id()) == (vector["uuid"], vector["jobId"])
-
-
-@pytest.mark.parametrize("options", [{"unique": True}, {"replace": True}, {"batch": "b"}, {"timeout": 2}])
+@pytest.mark.parametrize("options", [{"replace": True}, {"batch": "b"}, {"timeout": 2}])
 def test_options_that_need_the_flow_are_refused(options):
     with pytest.raises(TypeError, match=f"transaction cannot be combined with {min(options)}"):
         confirm.options(transaction=connection, **options).submit(1)
@@ -72,6 +62,8 @@ def test_only_submit_takes_a_transaction(method):
         {"expires": 0},
         {"expires": 60, "delay": 60},
         {"expires": NOW + HOUR, "not_before": NOW + 2 * HOUR},
+        {"expires": datetime.datetime.fromtimestamp(0, datetime.UTC)},
+        {"unique": "é" * 129},
         {"content_type": "a\nb"},
         {"type": " "},
     ],
@@ -81,24 +73,75 @@ def test_a_job_that_the_flow_would_refuse_is_not_inserted(options):
         Client("shop").submit(1, transaction=connection, **options)
 
 
-@pytest.mark.parametrize("payload", [b"\xff", "a\0"])
+@pytest.mark.parametrize("payload", [b"\xff", "a\0", b""])
 def test_a_payload_must_be_text(payload):
     with pytest.raises(InvalidRequest, match="UTF-8 text"):
         Client("shop").submit(payload, transaction=connection)
 
 
-def test_a_capture_records_the_job_without_the_database():
+def test_a_capture_records_the_job_without_the_database(caplog):
     options = {"transaction": connection, "id": "order-1", "key": "é", "expires": NOW - HOUR}
     task = confirm.options(**options)
     with capture(app) as jobs:
         handle = task.submit(1)
-        assert task.submit(1) == handle
-        assert asyncio.run(task.asubmit(2)).id != handle.id
-        assert [(job.type, job.payload, job.options) for job in jobs.submitted] == [
-            ("confirm", {"order": order}, options) for order in (1, 2)
-        ]
-        assert confirm.job(handle.id).result() == (1, "é")
-        assert [outcome.result for outcome in jobs.run()] == [(2, "é")]
+        assert task.options(transaction=False).submit(1).id == asyncio.run(task.asubmit(1)).id == handle.id
+        task.submit(2)
+        assert "row aside" in caplog.text
+        assert [(job.id, job.payload, job.options) for job in jobs.submitted] == [("order-1", {"order": 1}, options)]
+        assert confirm.job("order-1").result() == (1, "é")
+
+
+def test_a_capture_revives_no_cancelled_job():
+    task = confirm.options(transaction=connection, id="order-1")
+    with capture(app) as jobs:
+        assert task.submit(1).cancel()
+        assert (task.submit(1).status().state, jobs.run()) == ("cancelled", [])
+
+
+def test_unique_calls_merge_and_have_no_handle():
+    task = confirm.options(transaction=connection, unique="order")
+    with capture(app) as jobs:
+        task.submit(1)
+        handle = task.submit(2)
+        assert [outcome.result for outcome in jobs.run()] == [(2, None)]
+        for use in (lambda: handle.id, handle.status, handle.wait, handle.result, handle.cancel, handle.retry):
+            with pytest.raises(InvalidRequest, match="has no handle"):
+                use()
+    with pytest.raises(TypeError, match="unique cannot be combined with expires"):
+        task.options(expires=60).submit(1)
+
+
+EXCLUDED = {
+    "replace": lambda task, client, **options: task.options(id="a", replace=True, **options).submit(1),
+    "timeout": lambda task, client, **options: asyncio.run(task.options(timeout=9, **options).asubmit(1)),
+    "batch": lambda task, client, **options: task.options(**options).batch([1], then=task.prepare(2)),
+    "map": lambda task, client, **options: list(task.options(**options).map([1])),
+    "a client's batch": lambda task, client, **options: client.submit(1, batch="b", **options),
+    "a client's map": lambda task, client, **options: client.map([], **options),
+}
+
+
+@pytest.mark.parametrize("call", EXCLUDED.values(), ids=EXCLUDED)
+def test_a_default_transaction_excludes_a_call_unless_that_opts_out(call):
+    current = [connection]
+    shop = App("shop", transaction=lambda: current[0])
+    task = shop.task(lambda order: None, name="a")
+    with capture(shop) as jobs:
+        with pytest.raises(TypeError, match="pass transaction=False"):
+            call(task, shop.client)
+        assert not jobs.submitted
+        call(task, shop.client, transaction=False)
+        current[0] = None
+        call(task, shop.client)
+
+
+def test_a_captured_job_does_not_join_the_transaction_of_its_test():
+    shop = App("shop", transaction=lambda: types.SimpleNamespace(in_atomic_block=True))
+    member = shop.task(lambda order: None, name="member")
+    parent = shop.task(lambda: member.batch([1]).id, name="parent")
+    with capture(shop, eager=True) as jobs:
+        parent.submit()
+        assert [(job.options, job.outcome.state) for job in jobs.submitted] == [({}, "confirmed")] * 2
 
 
 def test_run_job_records_what_a_task_submits():

@@ -175,7 +175,7 @@ def test_a_replaced_final_step_follows_the_same_batch(also_captured):
 
 def test_only_an_id_that_looks_full_needs_a_job_to_replace(also_captured):
     with pytest.raises(NotFound, match="is a full id"):
-        read.options(id="|local|unknown", replace=True).submit("a")
+        read.options(id="|web|unknown", replace=True).submit("a")
     own = read.options(id="tenant|17", replace=True)
     first = own.options(delay=3600).submit("a")
     assert (own.submit("b"), first.result(TIMEOUT)) == (first, "B")

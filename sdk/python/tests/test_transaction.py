@@ -18,8 +18,18 @@ from pathlib import Path
 import pytest
 from ports import reserved_port
 
-from workpulling import App, AsyncClient, Client, ConfigurationError, InvalidRequest, NotFinished, NotFound, current_job
-from workpulling.testing import capture
+from workpulling import (
+    App,
+    AsyncClient,
+    AsyncJobHandle,
+    Client,
+    ConfigurationError,
+    InvalidRequest,
+    NotFinished,
+    NotFound,
+    current_job,
+)
+from workpulling.testing import arun_job, capture, run_job
 
 psycopg = pytest.importorskip("psycopg")
 
@@ -29,6 +39,7 @@ import flask_sqlalchemy  # noqa: E402
 import psycopg2  # noqa: E402
 import sqlalchemy  # noqa: E402
 import sqlalchemy.ext.asyncio as asqlalchemy  # noqa: E402
+from asgiref.sync import async_to_sync  # noqa: E402
 from django.conf import settings  # noqa: E402
 from django.db.utils import ConnectionHandler  # noqa: E402
 from django.utils.connection import ConnectionProxy  # noqa: E402
@@ -37,8 +48,6 @@ from sqlalchemy.orm import Session, sessionmaker  # noqa: E402
 
 ROOT = Path(__file__).parents[3]
 BINARY = os.environ.get("WP") or ROOT / "bin/workpulling"
-TABLE = (ROOT / "internal/source/outbox/table.sql").read_text()
-LIKE = "(LIKE workpulling_outbox INCLUDING ALL)"
 HEADERS = ("workpulling-priority", "traceparent")
 TIMEOUT = 60
 TEXT = "100% größer %s %(id)s :key $1 '\"\\ 📦"
@@ -50,6 +59,14 @@ app = App("shop", retry_for=0.1)
 def confirm(text: str) -> dict[str, str | None]:
     job = current_job()
     return {"text": text, "key": job.key} | {name: job.headers.get(name) for name in HEADERS}
+
+
+def create_outbox(connection, table, flow):
+    """Registers the flow, as its source would."""
+    connection.execute(subprocess.check_output([BINARY, "outbox", flow, "--sql", "--table", table]))
+    parts = ["workpulling_outbox", "flows"] if table == "workpulling_outbox" else f"{table}_flows".split(".")
+    connection.execute(psycopg.sql.SQL("INSERT INTO {} VALUES ({})").format(psycopg.sql.Identifier(*parts), flow))
+    connection.commit()
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +86,7 @@ def url():
         try:
             url = f"postgresql://shop@127.0.0.1:{port}/postgres"
             with psycopg.connect(url) as connection:
-                connection.execute(TABLE)
+                create_outbox(connection, "workpulling_outbox", "shop")
             yield url
         finally:
             control("pg_ctl", "--wait", "--mode=immediate", "stop")
@@ -210,12 +227,14 @@ class Rollback(Exception):
 def assert_never_stored(url, *handles):
     """Looks in the table first, because a job is in the flow before its row is deleted."""
     with psycopg.connect(url) as connection:
-        rows = {str(id) for (id,) in connection.execute("SELECT id FROM workpulling_outbox")}
-    assert not rows & {handle.id.split("|")[1] for handle in handles}
+        rows = {
+            id for (id,) in connection.execute("SELECT attributes ->> 'workpulling-id' FROM workpulling_outbox.jobs")
+        }
+    assert not rows & {handle.id for handle in handles}
     assert not {job.id for job in app.client.jobs()} & {handle.id for handle in handles}
     for handle in handles:
         with pytest.raises(NotFound, match="is open or was rolled back"):
-            confirm.job(handle.id).status()
+            asyncio.run(handle.status()) if isinstance(handle, AsyncJobHandle) else handle.status()
 
 
 def test_only_a_committed_job_runs(run, url, kind):
@@ -277,15 +296,58 @@ def test_options_and_the_trace_arrive(run, connection):
     assert [delayed.status().phase, scheduled.status().phase] == ["scheduled", "scheduled"]
 
 
-def test_an_id_merges_only_identical_calls(run, connection):
-    task = confirm.options(transaction=connection, id="bestellung-ü", key="merged")
-    first, repeat, other = task.submit("a"), task.submit("a"), task.submit("b")
+@pytest.mark.parametrize("id", ["bestellung-ü %41", "|then|a", "x" * 300], ids=["plain", "like a full id", "long"])
+@pytest.mark.parametrize("routes", [(True, False), (False, True)], ids=["transaction first", "direct first"])
+def test_a_call_is_one_job_with_and_without_a_transaction(run, connection, id, routes):
+    id = f"{id}{routes[0]}"
+    task = confirm.options(id=id, key=f"{TEXT}{hash(id)}", priority="low", delay=0, expires=3600)
+    handles = []
+    for joins in routes:
+        handles.append(
+            task.options(transaction=connection if joins else False, timeout=None if joins else TIMEOUT).submit(TEXT)
+        )
+        connection.commit()
+        assert handles[-1].result(TIMEOUT)["text"] == TEXT
+    assert handles[0].id == handles[1].id == confirm.job(id).status().id
+    await_empty_outbox(connection)  # a row with other content would stay
+    assert len(list(app.client.jobs(key=f"{TEXT}{hash(id)}", state="confirmed"))) == 1
+    with capture(app):
+        assert task.submit(TEXT).id == handles[0].id
+
+
+def await_empty_outbox(connection):
+    """Returns once the source has read all rows, because it has read a later one."""
+    last = confirm.options(transaction=connection).submit("last")
     connection.commit()
-    assert first == repeat != other
-    assert [first.result(TIMEOUT)["text"], other.result(TIMEOUT)["text"]] == ["a", "b"]
-    assert len(list(app.client.jobs(key="merged", state="confirmed"))) == 2
-    with pytest.raises(NotFound):
-        confirm.job("bestellung-ü").result(TIMEOUT)
+    last.wait(TIMEOUT)
+    assert not connection.execute("SELECT error FROM workpulling_outbox.jobs WHERE error IS NOT NULL").fetchall()
+    connection.commit()
+
+
+@pytest.mark.parametrize("unique", [True, "é %41"])
+def test_unique_calls_merge_with_and_without_a_transaction(run, connection, unique):
+    await_empty_outbox(connection)
+    task = confirm.options(unique=unique, delay=3600, key="unique")
+    direct = task.submit("a")
+    for _ in range(3):
+        task.options(transaction=connection).submit("a")
+    await_empty_outbox(connection)
+    assert [job.id for job in app.client.jobs(key="unique", state="scheduled")] == [direct.id]
+    assert direct.cancel()
+
+
+def test_a_delay_counts_from_the_call(connection):
+    began = datetime.datetime.now(datetime.UTC)
+    confirm.options(transaction=connection, delay=60, expires=90, id="timed").submit("a")
+    [(attributes,)] = connection.execute(
+        "SELECT attributes FROM workpulling_outbox.jobs WHERE xmin = pg_current_xact_id()::xid"
+    )
+    start, end = (
+        datetime.datetime.fromisoformat(attributes.pop(f"workpulling-{name}")) for name in ("not-before", "expires")
+    )
+    assert 60 <= (start - began).total_seconds() < 60 + TIMEOUT
+    assert (end - start).total_seconds() == 30
+    assert attributes == {"ce-type": "confirm", "workpulling-flow": "shop", "workpulling-id": "timed"}
 
 
 def test_a_handle_waits_for_the_commit(run, connection):
@@ -300,7 +362,7 @@ def test_a_handle_waits_for_the_commit(run, connection):
             wait(0.2)
         assert time.monotonic() - began >= 0.2
     threading.Timer(0.2, connection.commit).start()
-    assert confirm.job(handle.id).result(TIMEOUT)["text"] == "late"
+    assert handle.result(TIMEOUT)["text"] == "late"
 
 
 def test_a_job_of_an_outage_runs_afterwards(run, connection):
@@ -313,21 +375,36 @@ def test_a_job_of_an_outage_runs_afterwards(run, connection):
 
 def test_submitting_needs_no_address_and_can_use_another_table(kind, connection, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    table = '"Shop"."a %s :b ""c"" {d}"'
-    connection.execute(f'DROP SCHEMA IF EXISTS "Shop" CASCADE; CREATE SCHEMA "Shop"; CREATE TABLE {table} {LIKE}')
-    connection.commit()
+    table = 'Shop.a%s:b"c"{d}'
+    connection.execute('DROP SCHEMA IF EXISTS "Shop" CASCADE')
+    create_outbox(connection, table, "other")
     transaction, begin, _ = kind
-    task = App("other", outbox='Shop.a %s :b "c" {d}').task(lambda: None, name="é")
+    task = App("other", outbox=table).task(lambda: None, name="é")
     with begin():
-        task.options(transaction=transaction).submit()
-    [(id, *row)] = connection.execute(f"SELECT id, payload, content_type, key, attributes FROM {table}")
-    assert (id.version, row) == (7, ["{}", "application/json", None, {"ce-type": "é", "workpulling-flow": "other"}])
+        handle = task.options(transaction=transaction).submit()
+    rows = connection.execute('SELECT payload, content_type, key, attributes FROM "Shop"."a%s:b""c""{d}"').fetchall()
+    attributes = {"ce-type": "é", "workpulling-flow": "other", "workpulling-id": handle.id}
+    assert rows == [("{}", "application/json", None, attributes)]
 
 
-def test_a_missing_table_names_the_command(kind):
+@pytest.mark.parametrize(
+    ("flow", "table", "fault"),
+    [
+        ("shop", "missing", "does not exist"),
+        ("shop", "missing.jobs", "does not exist"),
+        ("unread", "workpulling_outbox", "has never been read by a JobSource"),
+    ],
+)
+def test_a_missing_table_or_source_names_the_command(kind, flow, table, fault):
     transaction, begin, _ = kind
-    with pytest.raises(ConfigurationError, match="missing does not exist; `workpulling outbox shop`"), begin():
-        Client("shop", outbox="missing").submit(1, transaction=transaction)
+    with pytest.raises(ConfigurationError, match=f"{fault}.*`workpulling outbox {flow}`"), begin():
+        Client(flow, outbox=table).submit(1, transaction=transaction)
+
+
+def test_a_missing_right_is_named(connection):
+    connection.execute("CREATE ROLE guest; SET LOCAL ROLE guest")
+    with pytest.raises(ConfigurationError, match="needs the rights"):
+        confirm.options(transaction=connection).submit("a")
 
 
 def test_a_missing_table_names_the_command_with_asyncio(url):
@@ -340,7 +417,8 @@ def test_a_missing_table_names_the_command_with_asyncio(url):
 
 
 def test_a_binary_column_is_refused_and_other_errors_are_the_drivers(connection):
-    connection.execute(f"CREATE TABLE raw {LIKE}; ALTER TABLE raw ALTER payload TYPE bytea USING payload::bytea")
+    create_outbox(connection, "raw", "shop")
+    connection.execute("ALTER TABLE raw ALTER payload TYPE bytea USING payload::bytea")
     with pytest.raises(ConfigurationError, match="column of another type"):
         Client("shop", outbox="raw").submit("\\\\", transaction=connection)
     with pytest.raises(psycopg.errors.InFailedSqlTransaction):
@@ -357,7 +435,7 @@ def test_other_connections_are_refused(url, connection):
     engine = engine_of(url)
     with contextlib.closing(sqlite3.connect(":memory:")) as sqlite:
         others = [engine, engine.pool, sessionmaker(engine), engine_of(url, create=asqlalchemy.create_async_engine)]
-        for other in [*others, sqlite, sqlite.cursor(), url, True, False, connection.transaction()]:
+        for other in [*others, sqlite, sqlite.cursor(), url, True, connection.transaction()]:
             with pytest.raises(TypeError, match="cannot be the transaction; pass the PostgreSQL connection"):
                 confirm.options(transaction=other).submit("a")
             with pytest.raises(TypeError, match="cannot be the transaction"):
@@ -365,8 +443,91 @@ def test_other_connections_are_refused(url, connection):
 
 
 def test_a_plain_connection_is_refused_with_asyncio(kind):
+    if isinstance(kind[0], ConnectionProxy):
+        return  # see test_djangos_connection_serves_async_code
     with pytest.raises(TypeError, match="is not async; call the plain submit"):
         asyncio.run(confirm.options(transaction=kind[0]).asubmit("a"))
+
+
+def with_default(transaction):
+    """Returns the task confirm of an App that has a default transaction."""
+    return App("shop", transaction=transaction, retry_for=TIMEOUT).task(confirm.__wrapped__)
+
+
+@pytest.mark.parametrize("as_function", [False, True])
+def test_a_default_transaction_applies_unless_a_call_opts_out(run, url, kind, as_function):
+    transaction, begin, _ = kind
+    task = with_default((lambda: transaction) if as_function else transaction)
+    with contextlib.suppress(Rollback), begin():
+        rolled_back = task.submit("rolled back")
+        direct = task.options(transaction=False).submit("direct")
+        raise Rollback
+    with begin():
+        committed = task.submit("committed")
+    assert [direct.result(TIMEOUT)["text"], committed.result(TIMEOUT)["text"]] == ["direct", "committed"]
+    assert_never_stored(url, rolled_back)
+
+
+def test_djangos_connection_serves_async_code(run, url):
+    with KINDS["Django's connection"](url) as (connection, atomic, _):
+        submit = async_to_sync(with_default(connection).asubmit)
+        with contextlib.suppress(Rollback), atomic():
+            rolled_back = submit("rolled back")
+            raise Rollback
+        assert asyncio.run(submit("committed").result(TIMEOUT))["text"] == "committed"
+    assert_never_stored(url, rolled_back)
+
+
+def test_a_job_joins_only_a_block_that_it_has_opened(run, url, kind, request):
+    """Otherwise it could succeed without the commit that its jobs need."""
+    transaction, begin, _ = kind
+    handles = {}
+
+    def parent():
+        with contextlib.suppress(Rollback), begin():
+            handles["in a block"] = own.submit("in a block")
+            handles["shared"] = shared.submit("shared")
+            raise Rollback
+        handles["outside"] = own.submit("outside")
+        return own.batch(["member"]).id
+
+    own, shared = with_default(lambda: transaction), with_default(transaction)
+    assert run_job(App("shop").task(parent), {}).error is None
+    name = request.node.callspec.id
+    unseen = [] if name == "psycopg2" else ["in a block"]  # psycopg2 does not show its blocks
+    unseen += ["shared"] if name in ("Django's connection", "Flask-SQLAlchemy") else []
+    assert_never_stored(url, *(handles.pop(text) for text in unseen))
+    assert [handle.result(TIMEOUT)["text"] for handle in handles.values()] == list(handles)
+
+
+@pytest.mark.parametrize("library", ["psycopg", "Connection", "Session"])
+def test_an_async_job_joins_only_a_block_that_it_has_opened(run, url, library):
+    engine = engine_of(url, create=asqlalchemy.create_async_engine)
+    handles = []
+
+    async def parent():
+        if library == "psycopg":
+            opened = await psycopg.AsyncConnection.connect(url)
+        else:
+            opened = await engine.connect() if library == "Connection" else asqlalchemy.AsyncSession(engine)
+        task = with_default(lambda: opened)
+        with contextlib.suppress(Rollback):
+            async with opened.transaction() if library == "psycopg" else opened.begin():
+                handles.append(await task.asubmit("in a block"))
+                raise Rollback
+        await opened.execute("SELECT 1" if library == "psycopg" else sqlalchemy.text("SELECT 1"))
+        handles.append(await task.asubmit("in a transaction that nothing commits"))
+        await opened.close()
+
+    assert asyncio.run(arun_job(App("shop").task(parent), {})).error is None
+    assert_never_stored(url, handles[0])
+    assert confirm.job(handles[1].id).wait(TIMEOUT).state == "confirmed"
+
+
+def test_a_factory_of_sessions_is_no_default(url):
+    for factory in (sessionmaker(engine_of(url)), Session):
+        with pytest.raises(TypeError, match="nothing would commit a new session"):
+            with_default(factory).submit("a")
 
 
 def test_sqlite_is_refused_except_in_a_capture():

@@ -18,7 +18,6 @@ import {
   JobHandle,
   submit,
   SUBMIT_OPTIONS,
-  submitInTransaction,
 } from "./client.js";
 import { type Content, decodePayload, type StandardSchema } from "./codec.js";
 import { inStartup } from "./context.js";
@@ -28,15 +27,12 @@ import { DEFAULT_TYPE, type Job } from "./job.js";
 import { type LimitOptions, limitsOf } from "./limits.js";
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, Results } from "./map.js";
 import { checkOptions } from "./options.js";
-import { quoteTable, type TransactionOptions } from "./outbox.js";
+import { type OptOut, Outbox, type TransactionOptions } from "./outbox.js";
 import { checkFailureSchema, declarationOf } from "./task-table.js";
 import { encodeInput, NO_INPUT, type Received } from "./values.js";
 import { HttpWorker, type LifecycleOptions, type Route, type Worker } from "./worker.js";
 
-export interface AppOptions extends ClientOptions, LifecycleOptions {
-  /** The "table" or "schema.table" for the option transaction. The default is workpulling_outbox. */
-  outbox?: string;
-}
+export interface AppOptions extends ClientOptions, LifecycleOptions {}
 
 export interface TaskOptions<Input = unknown> extends LimitOptions {
   /** Checks the input, and can restore values that JSON lacks. It runs in the submitter and in the worker. */
@@ -69,7 +65,7 @@ export interface Task<Input = unknown, Returned = unknown, Result = Received<Awa
   /** Returns once the job is stored. Throws InvalidRequest if the function would not receive an equal input. */
   submit(input: Input, options?: TaskSubmitOptions): Promise<JobHandle<Result>>;
   /** Submits the inputs while you iterate, and yields in order each one's result or WorkpullingError. */
-  map(inputs: Iterable<Input> | AsyncIterable<Input>, options?: TaskMapOptions): Results<Result>;
+  map(inputs: Iterable<Input> | AsyncIterable<Input>, options?: TaskMapOptions & OptOut): Results<Result>;
   /**
    * Submits the inputs in bulk, and returns once they and the final step are stored. It waits for no result.
    *
@@ -77,7 +73,7 @@ export interface Task<Input = unknown, Returned = unknown, Result = Received<Awa
    *
    * If the flow takes nothing, it throws Delay after five seconds in a job, and elsewhere Unavailable after retryFor.
    */
-  batch(inputs: Iterable<Input> | AsyncIterable<Input>, options?: BatchOptions): Promise<BatchHandle>;
+  batch(inputs: Iterable<Input> | AsyncIterable<Input>, options?: BatchOptions & OptOut): Promise<BatchHandle>;
   /** Returns a job for the option then of batch. It submits nothing. */
   prepare(input: Input, options?: FinalStepOptions): PreparedJob;
   /**
@@ -97,7 +93,7 @@ export interface Task<Input = unknown, Returned = unknown, Result = Received<Awa
 
 const forTasks = <Name extends string>(names: readonly Name[]): Exclude<Name, SetByTask>[] =>
   names.filter((name): name is Exclude<Name, SetByTask> => name !== "contentType" && name !== "type");
-const TASK_SUBMIT_OPTIONS = forTasks([...SUBMIT_OPTIONS, "transaction"]);
+const TASK_SUBMIT_OPTIONS = forTasks(SUBMIT_OPTIONS);
 const TASK_MAP_OPTIONS = forTasks(MAP_OPTIONS);
 const TASK_OPTIONS = [...new Set([...TASK_SUBMIT_OPTIONS, ...TASK_MAP_OPTIONS])];
 
@@ -127,7 +123,7 @@ export class App implements Worker {
   readonly listener: Worker["listener"];
 
   readonly #flow: Flow;
-  readonly #outboxTable: string;
+  readonly #outbox: Outbox;
   readonly #worker: HttpWorker;
   readonly #routes = new Map<string, Route>();
   readonly #warned = new Set<string>();
@@ -140,11 +136,11 @@ export class App implements Worker {
     readonly flow: string,
     options: AppOptions = {},
   ) {
-    checkOptions("App", options, [...CLIENT_OPTIONS, "outbox", "startup", "around"]);
+    checkOptions("App", options, [...CLIENT_OPTIONS, "startup", "around"]);
     const clientOptions = Object.fromEntries(CLIENT_OPTIONS.map((name) => [name, options[name]]));
     this.client = new Client(flow, clientOptions);
     this.#flow = flowOf(flow, clientOptions);
-    this.#outboxTable = quoteTable(options.outbox);
+    this.#outbox = new Outbox(this.#flow, options);
     this.#worker = new HttpWorker(
       (job) => this.#route(job),
       options,
@@ -263,17 +259,20 @@ export class App implements Worker {
       submit: async (input, options = {}) => {
         checkOptions("submit", merge(options), TASK_SUBMIT_OPTIONS);
         const content = await parts.encode(input);
-        const given = { ...merge(options), contentType: undefined };
-        return "transaction" in given
-          ? submitInTransaction(this.#flow, content, given, parts.type, given.transaction, this.#outboxTable)
-          : submit(this.#flow, content, given, parts.type);
+        return submit(this.#flow, this.#outbox, content, { ...merge(options), contentType: undefined }, parts.type);
       },
-      map: (inputs, options = {}) => {
-        checkMapOptions(merge(options), TASK_MAP_OPTIONS);
-        return new Results(this.#flow, inputs, { ...merge(options), contentType: undefined }, parts);
+      map: (inputs, given = {}) => {
+        const options = this.#outbox.withoutTransaction("map", merge<TaskMapOptions>(given));
+        checkMapOptions<TaskMapOptions>(options, TASK_MAP_OPTIONS);
+        return new Results(this.#flow, inputs, { ...options, contentType: undefined }, parts);
       },
-      batch: (inputs, options = {}) => submitBatch(this.#flow, inputs, merge(options), parts),
-      prepare: (input, options = {}) => new PreparedJob(this.flow, parts, input, merge(options)),
+      batch: async (inputs, given = {}) =>
+        submitBatch(this.#flow, inputs, this.#outbox.withoutTransaction("batch", merge<BatchOptions>(given)), parts),
+      prepare: (input, given = {}) => {
+        // It submits nothing, so the default transaction does not matter.
+        const options = this.#outbox.withoutTransaction("prepare", { transaction: false, ...merge(given) });
+        return new PreparedJob(this.flow, parts, input, options);
+      },
       results: (batchId = currentBatch(), options = {}) => this.#results(batchId, signalOf("results", options)),
       options: (options) => {
         checkOptions("options", options, TASK_OPTIONS);

@@ -98,6 +98,11 @@ export class BatchHandle {
     const failed = counts.deadLettered + counts.dropped;
     return { total, unfinished: counts.stored, succeeded: counts.confirmed, failed, cancelled: counts.cancelled };
   }
+
+  /** Cancels the unfinished members and the final step. A running job can still succeed. */
+  async cancel(options: CallOptions = {}): Promise<void> {
+    await this.#flow.cancelBatch(this.id, signalOf("cancel", options));
+  }
 }
 
 /** A job that is not submitted yet. It must never be callable, or the options that hold it as then would be a thenable. */

@@ -10,12 +10,14 @@ import {
   ConfigurationError,
   IdReused,
   InvalidRequest,
+  needingRelease,
   NotFinished,
   NotFound,
   Unavailable,
   type WorkpullingError,
 } from "./errors.js";
 import {
+  appId,
   type CallOptions,
   closeRequest,
   deadlineOf,
@@ -31,6 +33,7 @@ import {
   signalOf,
   sleep,
   startWait,
+  type Submission,
   type SubmitOptions,
   type Wait,
   type WaitOptions,
@@ -40,11 +43,19 @@ import { addTrace } from "./libraries.js";
 import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, Results } from "./map.js";
 import { checkOptions } from "./options.js";
-import { checkTransaction, insertRow, isOutboxJob, jobIdOf, rowOf, type Transaction } from "./outbox.js";
+import {
+  checkSchedule,
+  type OptOut,
+  Outbox,
+  type OutboxOptions,
+  rowOf,
+  type Transaction,
+  type TransactionOptions,
+} from "./outbox.js";
 import { replaceJob, UNIQUE_ADVICE } from "./replace.js";
 import { describeEndedJob, type JobStatus, repeatsFailedJob, statusOf } from "./status.js";
 
-export interface ClientOptions extends Location {
+export interface ClientOptions extends Location, OutboxOptions {
   /** The seconds for which a request without success is repeated. The default is 120. */
   retryFor?: number;
   /** Lets a job wait for other jobs of its flow, which otherwise rejects it. The pool stops once all slots wait. */
@@ -59,9 +70,11 @@ export const CLIENT_OPTIONS = [
   "caFile",
   "retryFor",
   "allowWaitInJob",
+  "outbox",
+  "transaction",
 ] as const;
 
-export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "unique", ...JOB_OPTIONS] as const;
+export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "unique", "transaction", ...JOB_OPTIONS] as const;
 const NOT_WITH_UNIQUE = ["id", "replace", "batch", "expires", "notBefore"] as const;
 
 const MAX_UNIQUE_NAME_BYTES = 256;
@@ -71,21 +84,24 @@ const isUnknownJob = (error: unknown): error is NotFound => error instanceof Not
 const notArrived = (id: string): string =>
   `the flow does not know the job ${id}; ` +
   "its transaction may be open or rolled back, its row may wait in the outbox, or it ended long ago; " +
-  "check that `workpulling status` lists a source with the flow's name, which reads that table";
+  "`workpulling status` shows the flow's source";
 
-/** A submitted job. Until the flow has taken the job of a transaction, status and cancel throw NotFound. */
+/** A submitted job. Until the flow has taken the job of a transaction, status, cancel and retry throw NotFound. */
 export class JobHandle<Result = unknown> {
   readonly #flow: Flow;
+  readonly #fromOutbox: boolean;
 
   constructor(
     readonly id: string,
     flow: Flow,
+    fromOutbox = false,
   ) {
     this.#flow = flow;
+    this.#fromOutbox = fromOutbox;
   }
 
   async status(options: CallOptions = {}): Promise<JobStatus> {
-    return statusOf(jsonOf(await this.#send("GET", signalOf("status", options))));
+    return statusOf(jsonOf(await this.#send("GET", "", signalOf("status", options))));
   }
 
   /** Returns the status once the job has ended in any way. */
@@ -112,9 +128,21 @@ export class JobHandle<Result = unknown> {
 
   /** Returns false if the job had finished. A running job can still succeed. */
   async cancel(options: CallOptions = {}): Promise<boolean> {
-    const signal = signalOf("cancel", options);
+    return this.#change("DELETE", "", signalOf("cancel", options));
+  }
+
+  /**
+   * Runs a failed job again now, or releases a held final step.
+   *
+   * It returns false if the job has succeeded, or was cancelled or dropped.
+   */
+  async retry(options: CallOptions = {}): Promise<boolean> {
+    return needingRelease("retrying a job", this.#change("POST", "/retry", signalOf("retry", options)));
+  }
+
+  async #change(method: string, route: string, signal?: AbortSignal): Promise<boolean> {
     try {
-      await this.#send("DELETE", signal);
+      await this.#send(method, route, signal);
       return true;
     } catch (error) {
       if (error instanceof InvalidRequest && error.problem === "already-finished") return false;
@@ -129,21 +157,17 @@ export class JobHandle<Result = unknown> {
       ({ state }) => state !== "stored",
       (error: unknown) => {
         if (!isUnknownJob(error)) throw error;
-        return !this.#mayBeInOutbox;
+        return !this.#fromOutbox;
       },
     );
     if (!hasEnded) this.#flow.checkWait();
   }
 
-  get #mayBeInOutbox(): boolean {
-    return isOutboxJob(this.#flow.name, this.id) && !this.#flow.standIn;
-  }
-
-  async #send(method: string, signal?: AbortSignal): Promise<Response> {
+  async #send(method: string, route: string, signal?: AbortSignal): Promise<Response> {
     try {
-      return await this.#flow.send({ method, path: jobPath(this.id) }, { jobId: this.id, signal });
+      return await this.#flow.send({ method, path: jobPath(this.id) + route }, { jobId: this.id, signal });
     } catch (error) {
-      if (!isUnknownJob(error) || !this.#mayBeInOutbox) throw error;
+      if (!isUnknownJob(error) || !this.#fromOutbox) throw error;
       throw new NotFound(notArrived(this.id), error);
     }
   }
@@ -156,7 +180,7 @@ export class JobHandle<Result = unknown> {
       } catch (error) {
         const isUnknown = isUnknownJob(error);
         const mayArrive = isUnknown || error instanceof Unavailable;
-        if (!mayArrive || !this.#mayBeInOutbox) throw error;
+        if (!mayArrive || !this.#fromOutbox) throw error;
         if (now() >= deadline) {
           throw isUnknown ? new NotFinished(notArrived(this.id), { problem: "not-finished", jobId: this.id }) : error;
         }
@@ -167,6 +191,13 @@ export class JobHandle<Result = unknown> {
       }
     }
   }
+}
+
+function unknownId(): never {
+  throw new InvalidRequest(
+    "a unique call in a transaction has no handle, because the flow chooses its job after the commit; " +
+      "to follow the job, submit it with transaction: false",
+  );
 }
 
 export function flowOf(flow: string, { retryFor = 120, allowWaitInJob, ...location }: ClientOptions): Flow {
@@ -200,57 +231,36 @@ function uniqueHeader(unique: boolean | string): string {
   return `name=${encodeURIComponent(unique)}`;
 }
 
-/** Submits one job. */
+/** Submits one job, through the outbox if it has a transaction. */
 export async function submit<Result>(
   flow: Flow,
+  outbox: Outbox,
   content: Content,
-  given: SubmitOptions,
+  given: TransactionOptions,
   type = given.type,
 ): Promise<JobHandle<Result>> {
-  const { batch, timeout } = given;
+  const transaction = outbox.transactionOf(given);
+  // A failed statement aborts the transaction, so every check comes first.
+  if (transaction) checkSchedule(given);
+  // Ids that rise with the time share the pages of a queue's index.
+  const { id: key = randomUUIDv7() } = given;
+  const request = requestOf(content, given, key, type);
+  if (!transaction) {
+    const { id } = await store(flow, request, key);
+    await flow.standIn?.afterSubmit(flow.name, [id]);
+    return new JobHandle(id, flow);
+  }
+  await insert(flow, outbox, transaction, request, key);
+  const handle = new JobHandle<Result>(appId(key), flow, true);
+  return isGiven(given.unique) ? Object.defineProperty(handle, "id", { get: unknownId, enumerable: false }) : handle;
+}
+
+function requestOf({ body, contentType }: Content, options: SubmitOptions, id: string, type?: string): Submission {
+  const { batch, unique } = options;
   if (type !== undefined) checkText("type", type);
-  const conflict = isGiven(given.unique) && NOT_WITH_UNIQUE.find((name) => isGiven(given[name]));
+  const conflict = isGiven(unique) && NOT_WITH_UNIQUE.find((name) => isGiven(options[name]));
   if (conflict) throw new TypeError(`unique cannot be combined with ${conflict}; leave out one of them`);
   if (batch === "") throw new InvalidRequest("the name of a batch must not be empty"); // the job would join none
-  const { id } = await store(flow, content, given, { id: given.id, type, deadline: deadlineOf(timeout) });
-  const { standIn } = flow;
-  if (standIn) await standIn.afterSubmit(flow.name, [id]);
-  return new JobHandle(id, flow);
-}
-
-/** Submits one job through the outbox. Every check comes first, because a failed statement aborts the transaction. */
-export async function submitInTransaction<Result>(
-  flow: Flow,
-  content: Content,
-  given: SubmitOptions,
-  type: string,
-  transaction: Transaction | undefined,
-  quotedTable: string,
-): Promise<JobHandle<Result>> {
-  checkTransaction(transaction);
-  if (given.id !== undefined) checkText("id", given.id);
-  const row = rowOf(flow.name, type, content, given);
-  const id = jobIdOf(row);
-  given.signal?.throwIfAborted();
-  const { standIn } = flow;
-  if (standIn) {
-    await store(flow, content, given, { id, type });
-    await standIn.afterSubmit(flow.name, [id]);
-  } else {
-    await insertRow(transaction, quotedTable, row);
-  }
-  return new JobHandle(id, flow);
-}
-
-/** Sends one submission. The last argument has what the SDK adds to the caller's options. */
-async function store(
-  flow: Flow,
-  { body, contentType }: Content,
-  options: SubmitOptions,
-  // Ids that rise with the time share the pages of a queue's index.
-  { id = randomUUIDv7(), type, deadline }: Pick<SubmitOptions, "id" | "type"> & { deadline?: number },
-): Promise<Receipt> {
-  const { batch, replace, unique, signal } = options;
   checkText("id", id);
   const headers = addTrace(optionHeaders(options));
   headers["idempotency-key"] = Buffer.from(id).toString("latin1"); // Node.js writes one byte for each character
@@ -258,7 +268,36 @@ async function store(
   if (batch !== undefined) headers["workpulling-batch"] = encodeURIComponent(batch);
   if (isGiven(unique)) headers["workpulling-unique"] = uniqueHeader(unique);
   if (type !== undefined) headers["workpulling-type"] = encodeURIComponent(type);
-  const request = { method: "POST", path: "jobs", headers, body, options };
+  return { method: "POST", path: "jobs", headers, body, options };
+}
+
+/** A test's capture takes the job instead of the table, because the test's transaction may never commit. */
+async function insert(
+  flow: Flow,
+  outbox: Outbox,
+  transaction: Transaction,
+  request: Submission,
+  key: string,
+): Promise<void> {
+  const row = rowOf(request, key);
+  request.options.signal?.throwIfAborted();
+  const { standIn } = flow;
+  if (!standIn) return outbox.insert(transaction, row);
+  let receipt: Receipt;
+  try {
+    receipt = jsonOf(await flow.send(request, { jobId: key })) as Receipt;
+  } catch (error) {
+    if (!(error instanceof IdReused)) throw error;
+    console.warn("workpulling: flow %s: the outbox would set this job's row aside: %s", flow.name, error.message);
+    return;
+  }
+  await standIn.afterSubmit(flow.name, [receipt.id]);
+}
+
+async function store(flow: Flow, request: Submission, id: string): Promise<Receipt> {
+  const { options } = request;
+  const { batch, replace, signal } = options;
+  const deadline = deadlineOf(options.timeout);
   const sending = { jobId: id, signal, deadline, abortAt: deadline };
   let isRepeatExpected = batch !== undefined || callerHasRunBefore();
   const storing = { ...sending, onResend: () => (isRepeatExpected = true) };
@@ -309,16 +348,18 @@ async function checkRepeat(
  */
 export class Client<Payload = unknown, Result = unknown> {
   readonly #flow: Flow;
+  readonly #outbox: Outbox;
 
   constructor(flow: string, options: ClientOptions = {}) {
     checkOptions("Client", options, CLIENT_OPTIONS);
     this.#flow = flowOf(flow, options);
+    this.#outbox = new Outbox(this.#flow, options);
   }
 
   /** Returns once the job is stored. Repeating the call with the same id stores no second job. */
-  async submit(payload: Payload, options: SubmitOptions = {}): Promise<JobHandle<Result>> {
+  async submit(payload: Payload, options: TransactionOptions = {}): Promise<JobHandle<Result>> {
     checkOptions("submit", options, SUBMIT_OPTIONS);
-    return submit(this.#flow, encode(payload), options);
+    return submit(this.#flow, this.#outbox, encode(payload), options);
   }
 
   /** Returns the handle of an earlier job, by its handle's id or by the id that you gave it. */
@@ -333,7 +374,8 @@ export class Client<Payload = unknown, Result = unknown> {
    * ahead of the next result, and results behind a slow job wait in memory. If another client cancels the whole
    * batch, it throws JobCancelled. Without resume, jobs that have succeeded in a named batch can run again.
    */
-  map(payloads: Iterable<Payload> | AsyncIterable<Payload>, options: MapOptions = {}): Results<Result> {
+  map(payloads: Iterable<Payload> | AsyncIterable<Payload>, given: MapOptions & OptOut = {}): Results<Result> {
+    const options = this.#outbox.withoutTransaction("map", given);
     checkMapOptions(options, MAP_OPTIONS);
     const { type = DEFAULT_TYPE } = options;
     checkText("type", type);
@@ -345,12 +387,14 @@ export class Client<Payload = unknown, Result = unknown> {
     return new BatchHandle(id, this.#flow);
   }
 
-  /** Counts the flow's unfinished jobs and dead letters. The account needs the verb browse. */
-  async counts(options: CallOptions = {}): Promise<JobCounts> {
-    return countJobs(this.#flow, signalOf("counts", options));
+  /** Counts the unfinished jobs and dead letters of the flow, or of the task with the name in type. */
+  async counts(options: Pick<JobFilter, "type" | "signal"> = {}): Promise<JobCounts> {
+    checkOptions("counts", options, ["type", "signal"]);
+    if (options.type !== undefined) checkText("type", options.type);
+    return countJobs(this.#flow, options.type, options.signal);
   }
 
-  /** Yields the flow's jobs, oldest first, and reads pages as you iterate. The account needs the verb browse. */
+  /** Yields the flow's jobs, oldest first, and reads pages as you iterate. */
   jobs(filter: JobFilter = {}): AsyncGenerator<JobStatus, void> {
     checkOptions("jobs", filter, ["state", "type", "key", "since", "signal"]);
     return listJobs(this.#flow, filter);

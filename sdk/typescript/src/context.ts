@@ -30,6 +30,9 @@ export function currentJob(): Job | undefined {
   return shared.storage.getStore()?.job;
 }
 
+/** Reports whether a worker has started the calling code. That includes a batched call with several jobs. */
+export const inWorker = (): boolean => shared.storage.getStore() !== undefined;
+
 export const inStartup = (): boolean => shared.storage.getStore()?.starting === true;
 
 /**

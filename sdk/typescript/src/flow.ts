@@ -1,5 +1,6 @@
 // The requests to one flow, with the options and the retries that they share.
 
+import { createHash } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
 import { decodeJobResult, decodeResult, JSON_TYPE } from "./codec.js";
 import {
@@ -57,7 +58,7 @@ export const JOB_OPTIONS = [
 
 export interface SubmitOptions extends JobOptions {
   /**
-   * A repeat of the id by your account stores no second job. The default is a new one.
+   * A repeat of the id by your app stores no second job. The default is a new one.
    *
    * The call throws IdReused if the id is that of a cancelled or failed job, or if replace finds a job that has started.
    * With replace, it can be a full id, as handles and lists show it. A member of a batch then stays in its batch.
@@ -75,6 +76,9 @@ export interface SubmitOptions extends JobOptions {
    */
   unique?: boolean | string;
 }
+
+/** The request that submits one job. */
+export type Submission = Request & Required<Pick<Request, "headers" | "body">> & { options: SubmitOptions };
 
 /** The intake's answer to a submission. */
 export interface Receipt {
@@ -112,6 +116,7 @@ const FIRST_POLL_SECONDS = 5;
 const MAX_LONG_POLLS = 100;
 const LOOK_UPS_PER_SECOND = 250;
 const WARNING_SECONDS = 10;
+const MAX_ID_BYTES = 256;
 // A token that has just rotated, or a pod that has just started, is accepted a moment later.
 const UNAUTHORIZED_RETRIES = 4;
 // With any other problem, the intake says that it has changed nothing. A proxy's answer has none.
@@ -137,6 +142,15 @@ export const closeRequest = (batch: string): Request => ({
   method: "POST",
   path: `${batchPath(batch)}/close?create=true`,
 });
+
+export const APP_OWNER = "%app";
+
+/** Returns the message id for a key of the flow's app. It must agree with jobid.OfApp. */
+export function appId(key: string): string {
+  const hashed = (text: string): string => `|sha256|${createHash("sha256").update(text).digest("hex")}`;
+  if (key.startsWith("|")) return hashed(`|${APP_OWNER}|${key}`);
+  return Buffer.byteLength(key) <= MAX_ID_BYTES ? key : hashed(key);
+}
 
 /** Returns the time at which the timeout of a submitting call ends. */
 export function deadlineOf(timeout?: number): number | undefined {
@@ -272,6 +286,16 @@ export class Flow {
 
   async lookUp(id: string, options: SendOptions): Promise<JobStatus> {
     return statusOf(jsonOf(await this.send({ method: "GET", path: jobPath(id) }, options)));
+  }
+
+  async cancelBatch(name: string, signal?: AbortSignal): Promise<void> {
+    for (let after: number | undefined = 0; after !== undefined;) {
+      const response = await this.send(
+        { method: "POST", path: `${batchPath(name)}/cancel?after=${after}` },
+        { signal },
+      );
+      after = (jsonOf(response) as { next?: number }).next;
+    }
   }
 
   /** Waits for a job's end until the deadline, but for one long poll at most. */

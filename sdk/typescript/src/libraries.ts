@@ -25,7 +25,7 @@ const globals = globalThis as {
 };
 
 // A flow forwards only these, and baggage can hold personal data.
-export const TRACE_HEADERS = ["traceparent", "tracestate"];
+const TRACE_HEADERS = ["traceparent", "tracestate"];
 const traceAccess = {
   keys: (): string[] => TRACE_HEADERS,
   get: (headers: Job["headers"], name: string): string | undefined => headers[name],

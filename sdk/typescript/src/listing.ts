@@ -1,10 +1,10 @@
 // Counts and lists the jobs of a flow.
 
-import { AccessDenied, Unavailable } from "./errors.js";
+import { AccessDenied, needingRelease, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
 import { type JobStatus, statusOf } from "./status.js";
 
-/** The unfinished jobs of a flow by phase, and its dead letters. */
+/** The unfinished jobs of a flow or a task by phase, and its dead letters. */
 export interface JobCounts {
   scheduled: number;
   blocked: number;
@@ -23,7 +23,11 @@ export interface JobFilter extends CallOptions {
   since?: Date | number;
 }
 
-export async function countJobs(flow: Flow, signal?: AbortSignal): Promise<JobCounts> {
+export async function countJobs(flow: Flow, type?: string, signal?: AbortSignal): Promise<JobCounts> {
+  if (type !== undefined) {
+    const path = `counts?type=${encodeURIComponent(type)}`;
+    return (await needingRelease("counting a task's jobs", browse(flow, path, signal))) as JobCounts;
+  }
   const { counts, state } = (await browse(flow, "status", signal)) as { counts?: JobCounts; state: string };
   if (!counts) throw new Unavailable(`flow ${flow.name} has no counts in the state ${state}; try again later`);
   return counts;
@@ -55,10 +59,7 @@ async function browse(flow: Flow, path: string, signal?: AbortSignal): Promise<u
     return jsonOf(await flow.send({ method: "GET", path }, { signal }));
   } catch (error) {
     if (error instanceof AccessDenied && error.problem === "forbidden") {
-      const advice =
-        `to count and list jobs, run \`kubectl create role browse-${flow.name} --verb=browse ` +
-        `--resource=workpullingflows/jobs --resource-name=${flow.name}\` in the flow's namespace, ` +
-        "and bind that role to the app's ServiceAccount";
+      const advice = `run \`workpulling connect ${flow.name}\` for this app, or set jobsMaySubmit in its pool`;
       throw new AccessDenied(`${error.message}; ${advice}`, error);
     }
     throw error;

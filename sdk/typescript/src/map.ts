@@ -133,9 +133,9 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
         problem: "cancelled",
       });
     }
-    for (let after: number | undefined = 0; after !== undefined;) {
-      after = (await this.#onBatch("POST", `cancel?after=${after}`, signal))?.next;
-    }
+    await this.#flow.cancelBatch(this.batch, signal).catch((error: unknown) => {
+      if (!(error instanceof errors.NotFound)) throw error; // no job has joined the batch
+    });
     await this.#onBatch("POST", "close", signal);
     this.#closed = true;
   }

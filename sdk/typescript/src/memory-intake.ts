@@ -3,7 +3,9 @@
 import { FINAL_STEP_PREFIX } from "./batch.js";
 import { type Content, decodeResult, encode } from "./codec.js";
 import type { Request, Response } from "./connection.js";
+import { APP_OWNER, appId } from "./flow.js";
 import { DEFAULT_TYPE, type Failure } from "./job.js";
+import type { JobCounts } from "./listing.js";
 import type { Page } from "./map.js";
 import type { JobStatus } from "./status.js";
 import { canonical } from "./turns.js";
@@ -24,9 +26,11 @@ export interface StoredJob extends Submission {
   /** error says why the result of a confirmed job is omitted. */
   result?: Content & { error?: Error };
   uniqueName?: string;
+  /** A client has retried the dead letter, and it has not run since. */
+  isRedriven?: boolean;
   /** Is set while a handler has the job. */
   cancelAttempt?: () => void;
-  /** The name of the batch whose member the job is. */
+  /** The id of the batch whose member the job is. */
   batch?: string;
   /** The members of the batch, if the job is its final step. */
   members?: () => StoredJob[];
@@ -52,6 +56,9 @@ let sequences = 0;
 const json = (value: object, status = 200): Response => ({ ...encode(value), status, retryAfter: 0 });
 const problem = (status: number, type: string, detail: string): Response => json({ type, detail }, status);
 const decoded = (header?: string): string | undefined => header && decodeURIComponent(header);
+const batchId = (name: string): string => (name.includes("|") ? name : `${APP_OWNER}|${name}`);
+
+export const batchIn = (header?: string): string | undefined => header && batchId(decodeURIComponent(header));
 const hasStart = ({ headers }: Submission): boolean =>
   "workpulling-delay" in headers || "workpulling-not-before" in headers;
 
@@ -100,6 +107,19 @@ export function cancel(job: StoredJob): void {
   else if (job.status.state === "stored") job.status = { ...job.status, state: "cancelled", phase: undefined };
 }
 
+function retry(job: StoredJob): Response {
+  const { status } = job;
+  if (status.state === "dead-lettered") {
+    job.status = { ...status, state: "stored", phase: "runnable", attempts: 0, reason: undefined, endedAt: undefined };
+    job.isRedriven = true;
+  } else if (status.state !== "stored") {
+    return problem(409, "already-finished", `the job is ${status.state}`);
+  } else if (isHeldFinalStep(job) && blockersOf(job).every((member) => member.status.state !== "stored")) {
+    status.phase = "runnable";
+  }
+  return json(job.status);
+}
+
 function resultOf({ id, status: { state, reason }, result }: StoredJob): Response {
   if (!result) return problem(409, state, [`the job ${id} is ${state}`, reason].filter(Boolean).join(": "));
   return result.error
@@ -127,17 +147,19 @@ export class MemoryIntake {
     const [resource, name, action] = path.split("/").map(decodeURIComponent);
     const query = new URLSearchParams(search);
     this.#releaseFinalSteps();
-    if (resource === "status") return this.#counts();
+    if (resource === "status") return json({ counts: this.#counts(query) });
+    if (resource === "counts") return json(this.#counts(query));
     if (name === undefined) return request.method === "POST" ? this.#submit(request) : this.#list(query);
-    if (resource === "batches") return this.#onBatch(name, action, query);
+    if (resource === "batches") return this.#onBatch(batchId(name), action, query);
 
-    const job = this.#jobs.get(name);
+    const job = this.#jobs.get(name) ?? this.#jobs.get(appId(name));
     if (!job) return problem(404, "not-found", `the job ${name} was not submitted in this capture`);
     if (request.method === "DELETE") {
       const { state } = job.status;
       if (state !== "stored" && state !== "cancelled") return problem(409, "already-finished", `the job is ${state}`);
       cancel(job);
     }
+    if (action === "retry") return retry(job);
     if (query.has("wait") && job.status.state === "stored") await this.finish(job);
     if (action === "result") return resultOf(job);
     return json({ ...job.status, worker: job.cancelAttempt && "test" });
@@ -167,17 +189,26 @@ export class MemoryIntake {
 
   #submit({ headers = {}, body = Buffer.alloc(0), options }: Request): Response {
     const { "idempotency-key": key, "content-type": contentType = "" } = headers;
+    if (decoded(headers["workpulling-batch"])?.includes("|")) {
+      return problem(400, "invalid", "the name of a batch can have no |");
+    }
     if (key === undefined) {
       const events = JSON.parse(body.toString()) as CloudEvent[];
       return json(events.map((event) => this.#store({ ...submissionOf(event), headers, options })));
     }
-    const after = decoded(headers["workpulling-after"]);
+    const after = batchIn(headers["workpulling-after"]);
     if (after) this.#createBatch(after).closed = true;
-    const id = after ? FINAL_STEP_PREFIX + after : Buffer.from(key, "latin1").toString();
+    const given = Buffer.from(key, "latin1").toString();
+    const ownId = after ? FINAL_STEP_PREFIX + after : appId(given);
     const type = decoded(headers["workpulling-type"]) ?? DEFAULT_TYPE;
     const receipt = headers["workpulling-replace-job"]
-      ? this.#replaceByFullId({ ...submissionOf(JSON.parse(body.toString()) as CloudEvent), id, headers, options })
-      : this.#store({ id, type, contentType, body: Buffer.from(body), headers, options });
+      ? this.#replaceByFullId({
+          ...submissionOf(JSON.parse(body.toString()) as CloudEvent),
+          id: given,
+          headers,
+          options,
+        })
+      : this.#store({ id: ownId, type, contentType, body: Buffer.from(body), headers, options });
     return json(receipt.problem ?? receipt, receipt.status);
   }
 
@@ -211,7 +242,7 @@ export class MemoryIntake {
     const waiting = this.#unfinishedNamesakes(uniqueNameOf(submission)).find((job) => job.status.phase !== "running");
     if (waiting) return this.#merge(submission, waiting);
     const earlier = this.#jobs.get(id);
-    const batch = decoded(headers["workpulling-batch"]);
+    const batch = batchIn(headers["workpulling-batch"]);
     const isMember = batch !== undefined && earlier?.batch === batch;
     if (isMember && headers["workpulling-fan-out"]) return { id, status: 200, new: false, state: earlier.status.state };
     if (batch && !isMember && this.#jobs.has(FINAL_STEP_PREFIX + batch)) {
@@ -246,7 +277,7 @@ export class MemoryIntake {
     const { id, headers } = submission;
     const type = submission.type === DEFAULT_TYPE ? undefined : submission.type;
     const key = decoded(headers["workpulling-key"]);
-    const after = decoded(headers["workpulling-after"]);
+    const after = batchIn(headers["workpulling-after"]);
     const phase = after || hasStart(submission) ? "scheduled" : "runnable";
     const status = {
       id,
@@ -305,24 +336,27 @@ export class MemoryIntake {
     return json({ id: name, state: batch.closed ? "closed" : "open", total: ids.length, counts, resumable: true });
   }
 
-  #counts(): Response {
+  #counts(query: URLSearchParams): JobCounts {
     const counts = { scheduled: 0, blocked: 0, runnable: 0, running: 0, deadLetters: 0 };
-    for (const { status } of this.#jobs.values()) {
+    for (const { status } of this.#matching(query)) {
       if (status.phase) counts[status.phase]++;
       if (status.state === "dead-lettered") counts.deadLetters++;
     }
-    return json({ counts });
+    return counts;
   }
 
   #list(query: URLSearchParams): Response {
+    return json({ items: this.#matching(query).map((job) => job.status) });
+  }
+
+  #matching(query: URLSearchParams): StoredJob[] {
     const matches = (name: string, ...values: unknown[]): boolean =>
       !query.has(name) || values.includes(query.get(name));
     const since = new Date(query.get("since") ?? 0);
-    const jobs = [...this.#jobs.values()].filter(({ type, status: { state, phase, key, storedAt, endedAt } }) => {
+    return [...this.#jobs.values()].filter(({ type, status: { state, phase, key, storedAt, endedAt } }) => {
       const recent = [storedAt, endedAt].some((time) => time && time >= since);
       const hasState = matches("state", state, phase, ALIAS_OF_STATE[state]);
       return recent && hasState && matches("type", type) && matches("key", key);
     });
-    return json({ items: jobs.map((job) => job.status) });
   }
 }

@@ -18,6 +18,5 @@ function adviceFor(name: string, known: readonly string[]): string {
   const meant = camelCase === "jobId" ? "id" : camelCase;
   if (known.includes(meant)) return `write ${meant}`;
   if (camelCase === "jobId") return "only submit gives a job its id";
-  if (name === "transaction") return "only the submit of a task can join a transaction";
   return `its options are ${known.join(", ")}`;
 }

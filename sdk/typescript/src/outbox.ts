@@ -1,10 +1,9 @@
-// Writes a job as a row of an outbox table, from which the JobSource with the flow's name takes it.
+// Decides whether a submission joins a transaction, and turns it into a row of the flow's outbox.
 
-import { createHash, randomUUIDv7 } from "node:crypto";
-import type { Content } from "./codec.js";
-import { asError, ConfigurationError, InvalidRequest } from "./errors.js";
-import { isGiven, type JobOptions, optionHeaders, type SubmitOptions } from "./flow.js";
-import { addTrace, TRACE_HEADERS } from "./libraries.js";
+import { isUtf8 } from "node:buffer";
+import { inWorker } from "./context.js";
+import { ConfigurationError, InvalidRequest } from "./errors.js";
+import { type Flow, isGiven, type JobOptions, optionHeaders, type Submission, type SubmitOptions } from "./flow.js";
 
 /** A connection to PostgreSQL, such as a client of node-postgres. The statement has placeholders such as $1. */
 export interface Transaction {
@@ -14,49 +13,151 @@ export interface Transaction {
 export interface TransactionOptions extends SubmitOptions {
   /**
    * Inserts the job into the app's outbox table instead of sending it, so it runs only if the transaction commits.
+   * false submits without the default transaction.
    *
-   * It cannot be combined with unique, replace, batch or timeout. The database's timeouts apply.
+   * It cannot be combined with replace, batch or timeout. The database's timeouts apply.
    */
-  transaction?: Transaction;
+  transaction?: Transaction | false;
 }
 
-export interface Row {
-  flow: string;
-  uuid: string;
-  key: string;
-  contentType: string;
-  attributes: Record<string, string>;
-  payload: string;
+/** The option of the calls that cannot join a transaction. They throw while there is a default one, unless it is false. */
+export interface OptOut {
+  transaction?: false;
 }
 
-const NOT_WITH_TRANSACTION = ["unique", "replace", "batch", "timeout"] as const;
+export interface OutboxOptions {
+  /** The "table" or "schema.table" for the jobs of transactions. The default is workpulling_outbox.jobs. */
+  outbox?: string;
+  /**
+   * The default of each submission: a function that returns the caller's transaction if there is one, or a connection.
+   * Jobs use only a function, because one job's rollback would undo another's rows on a connection that they share.
+   */
+  transaction?: Transaction | (() => Transaction | null | undefined);
+}
+
+const NOT_WITH_TRANSACTION = ["replace", "batch", "timeout"] as const;
+const OPT_OUT = "to submit without the transaction, pass transaction: false";
+const DEFAULT_TABLE = "workpulling_outbox.jobs";
 const MAX_KEY_BYTES = 256;
 const MAX_AHEAD_SECONDS = 3650 * 86400;
-const UNDEFINED_TABLE = "42P01";
+const FAULT_OF_SQLSTATE = new Map<unknown, string>([
+  ["22P02", "has never been read by a JobSource of this flow"],
+  ["3F000", "does not exist"],
+  ["42P01", "does not exist, or lacks its table of flows"],
+  ["42501", "needs the rights USAGE on its schema, INSERT on itself and SELECT on its table of flows"],
+  ["42703", "lacks a column"],
+  ["42804", "has a column of another type"],
+]);
 const CLIENT_ADVICE = "pass a client of node-postgres, or an object whose query(text, values) returns a promise";
 
-/** Returns the SQL for "table" or "schema.table". */
-export function quoteTable(name = "workpulling_outbox"): string {
-  if (typeof name !== "string" || !/^[^.\0]+(\.[^.\0]+)?$/.test(name)) {
-    throw new ConfigurationError(`the outbox ${JSON.stringify(name)} must have the form "table" or "schema.table"`);
+const quoted = (name: string): string => `"${name.replaceAll('"', '""').replace(".", '"."')}"`;
+
+export class Outbox {
+  readonly #flow: Flow;
+  readonly #table: string;
+  readonly #default: OutboxOptions["transaction"];
+
+  constructor(flow: Flow, { outbox = DEFAULT_TABLE, transaction }: OutboxOptions) {
+    if (typeof outbox !== "string" || !/^[^.\0]+(\.[^.\0]+)?$/.test(outbox)) {
+      throw new ConfigurationError(`the outbox ${JSON.stringify(outbox)} must have the form "table" or "schema.table"`);
+    }
+    this.#flow = flow;
+    this.#table = outbox === "workpulling_outbox" ? DEFAULT_TABLE : outbox;
+    this.#default = transaction;
   }
-  return `"${name.replaceAll('"', '""').replace(".", '"."')}"`;
+
+  /** Returns the transaction that a submission joins, or throws if that cannot be one. */
+  transactionOf(options: TransactionOptions): Transaction | undefined {
+    const isExplicit = "transaction" in options;
+    const transaction = isExplicit ? options.transaction : this.#current();
+    if (transaction === false || !(isExplicit || transaction)) return undefined;
+    checkTransaction(transaction);
+    const conflict = NOT_WITH_TRANSACTION.find((name) => isGiven(options[name]));
+    if (conflict) throw new TypeError(`transaction cannot be combined with ${conflict}; ${OPT_OUT}`);
+    return transaction;
+  }
+
+  /** Returns the other options of a call that cannot join a transaction, or throws if it is in one. */
+  withoutTransaction<Options extends Pick<TransactionOptions, "transaction">>(
+    call: string,
+    { transaction, ...options }: Options,
+  ): Omit<Options, "transaction"> {
+    if (transaction ?? this.#current()) throw new TypeError(`a transaction is for submit, not for ${call}; ${OPT_OUT}`);
+    return options;
+  }
+
+  #current(): Transaction | undefined {
+    // A captured job runs inside the transaction of its submitter, which is not the job's own.
+    if (inWorker() && this.#flow.standIn) return undefined;
+    const given = this.#default;
+    if (typeof given === "function" && !("query" in given)) return given() ?? undefined;
+    return inWorker() ? undefined : (given as Transaction | undefined);
+  }
+
+  /** Passes on the driver's errors, except those of the setup, because apps repeat a transaction by their codes. */
+  async insert(transaction: Transaction, row: Row): Promise<void> {
+    const { name } = this.#flow;
+    const registry = this.#table === DEFAULT_TABLE ? "workpulling_outbox.flows" : `${this.#table}_flows`;
+    // The id's cast fails unless a source has registered the flow. With the casts from text, no driver encodes a value
+    // again. Adapters rely on each placeholder appearing once, in order.
+    const inserted = transaction.query(
+      `INSERT INTO ${quoted(this.#table)} (id, payload, content_type, key, attributes) VALUES (coalesce(` +
+        `(SELECT gen_random_uuid()::text FROM ${quoted(registry)} WHERE name = $1::text), ` +
+        "'no JobSource reads this outbox for the flow ' || $2::text)::uuid, " +
+        "$3::text, $4::text, nullif($5::text, ''), $6::text::jsonb)",
+      [
+        name,
+        name,
+        row.payload,
+        row.contentType,
+        row.key,
+        JSON.stringify({ ...row.attributes, "workpulling-flow": name }),
+      ],
+    );
+    // Without a promise, nothing says that the row was written. The query of bun:sqlite only prepares a statement.
+    if (!("then" in (Object(inserted) as object)))
+      throw new TypeError(`the transaction's query gave no promise; ${CLIENT_ADVICE}`);
+    try {
+      await inserted;
+    } catch (error) {
+      const fault = faultOf(error);
+      if (!fault) throw error;
+      const advice = `apply what \`workpulling outbox ${name} --sql\` and \`workpulling outbox ${name}\` print`;
+      throw Object.assign(new ConfigurationError(`the outbox ${this.#table} ${fault}; ${advice}`), { cause: error });
+    }
+  }
 }
 
-export function checkTransaction(transaction: Transaction | undefined): asserts transaction is Transaction {
+/** Looks for PostgreSQL's error code, also where Drizzle, Sequelize and Prisma keep the driver's error. */
+function faultOf(error: unknown): string | undefined {
+  if (typeof error !== "object" || error === null) return undefined;
+  const { code, originalCode, cause, original, meta, driverAdapterError } = error as Record<string, unknown>;
+  return FAULT_OF_SQLSTATE.get(originalCode ?? code) ?? faultOf(cause ?? original ?? meta ?? driverAdapterError);
+}
+
+function checkTransaction(transaction: Transaction | undefined): asserts transaction is Transaction {
   // A direct submission would run the job of a transaction that is rolled back.
   if (!transaction) throw new TypeError(`the transaction is ${String(transaction)}; ${CLIENT_ADVICE}`);
   if (typeof transaction.query !== "function") throw new TypeError(`the transaction has no query; ${CLIENT_ADVICE}`);
   if ("escapeId" in transaction) throw new TypeError(`an outbox needs PostgreSQL, not MySQL; ${CLIENT_ADVICE}`);
-  if ("idleCount" in transaction) {
+  if (isPool(transaction)) {
     throw new TypeError(
-      "a pool would write outside the transaction; pass the client from pool.connect() that began it",
+      "a pool would write outside the transaction; pass the client from pool.connect() that began it, " +
+        "or what your library gives to the transaction's callback",
     );
   }
 }
 
+/** Recognizes the pools of node-postgres, Sequelize and TypeORM, and TypeORM's managers and repositories that use one. */
+function isPool(value: object): boolean {
+  const { manager = value } = value as { manager?: object };
+  const { "@instanceof": kind, queryRunner } = Object(manager) as Record<string, unknown>;
+  const isTypeOrmPool = kind === Symbol.for("EntityManager") && !queryRunner;
+  return "idleCount" in value || "connectionManager" in value || isTypeOrmPool;
+}
+
 /** Refuses what the source would set aside after the commit, when the caller can no longer react. */
-function checkSchedule({ priority, delay, notBefore, expires }: JobOptions): void {
+export function checkSchedule({ priority, delay, notBefore, expires }: JobOptions): void {
   if (isGiven(priority) && !["high", "normal", "low"].includes(priority)) {
     throw new InvalidRequest("the priority must be high, normal or low");
   }
@@ -75,62 +176,44 @@ function checkSchedule({ priority, delay, notBefore, expires }: JobOptions): voi
   }
 }
 
-/** Derives a UUID of version 8 from the user's id. Without one, it returns one of version 7. */
-export function uuidOf(userId?: string): string {
-  if (userId === undefined) return randomUUIDv7();
-  const digits = createHash("sha256").update(userId).digest("hex").slice(0, 32);
-  return digits.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, "$1-$2-8$3-8$4-");
+interface Row {
+  payload: string;
+  contentType: string;
+  key: string;
+  attributes: Record<string, string>;
 }
 
-/** Returns the row of a task's job, or throws if the flow would not take its options. */
-export function rowOf(flow: string, type: string, { body, contentType }: Content, options: SubmitOptions): Row {
-  const conflict = NOT_WITH_TRANSACTION.find((name) => isGiven(options[name]));
-  if (conflict) throw new TypeError(`transaction cannot be combined with ${conflict}; leave out one of them`);
-  checkSchedule(options);
-  const { "workpulling-key": keyHeader, ...schedule } = optionHeaders(options);
+/** Returns the row for a submission, or throws if the flow would not take it. */
+export function rowOf({ headers, body, options }: Submission, id: string): Row {
+  const {
+    "content-type": contentType = "",
+    "workpulling-key": keyHeader,
+    "workpulling-type": type,
+    ...attributes
+  } = headers;
   const key = decodeURIComponent(keyHeader ?? "");
   const isValidKey = /\S/.test(key) && !/\p{Cc}/u.test(key) && Buffer.byteLength(key) <= MAX_KEY_BYTES;
   if (keyHeader !== undefined && !isValidKey) {
     throw new InvalidRequest(`the key must be printable text of at most ${MAX_KEY_BYTES} bytes`);
   }
-  // The source of another flow sets the row aside because of workpulling-flow.
-  const attributes = addTrace({ ...schedule, "ce-type": type, "workpulling-flow": flow });
-  return { flow, uuid: uuidOf(options.id), key, contentType, attributes, payload: body.toString() };
+  if (body.length === 0 || body.includes(0) || !isUtf8(body)) {
+    throw new InvalidRequest("the payload of a job in a transaction must be UTF-8 text without NUL");
+  }
+  if (!/^[ -~]+$/.test(contentType)) throw new InvalidRequest("the contentType must be printable ASCII");
+  if (type !== undefined) attributes["ce-type"] = decodeURIComponent(type);
+  delete attributes["idempotency-key"];
+  attributes["workpulling-id"] = id;
+  // The row can wait in the table, so a duration would count from too late. A unique job takes no time.
+  if (!isGiven(options.unique)) {
+    delete attributes["workpulling-delay"];
+    Object.assign(attributes, optionHeaders(timesOf(options)));
+  }
+  return { payload: body.toString(), contentType, key, attributes };
 }
 
-/** Returns the id that the source will give the row's job. It must agree with idOf in internal/source/job.go. */
-export function jobIdOf({ flow, uuid, key, contentType, attributes, payload }: Row): string {
-  const generation = "";
-  const fields = [flow, generation, uuid, key, contentType];
-  for (const name of Object.keys(attributes).sort()) {
-    if (!TRACE_HEADERS.includes(name)) fields.push(name, attributes[name] ?? "");
-  }
-  const hash = createHash("sha256");
-  for (const field of fields) hash.update(`${Buffer.byteLength(field)}:${field}`);
-  return `${flow}|${uuid}|${hash.update(`.${payload}`).digest("hex").slice(0, 24)}`;
-}
-
-/** Leaves out the job of a row with the table's default id, which is a UUID of version 4. */
-export const isOutboxJob = (flow: string, id: string): boolean =>
-  /^([a-z0-9-]+)\|[0-9a-f-]{14}[78][0-9a-f-]{21}\|[0-9a-f]{24}$/.exec(id)?.[1] === flow;
-
-/** Passes on the driver's errors, except for a missing table, because apps repeat a transaction by their codes. */
-export async function insertRow(transaction: Transaction, quotedTable: string, row: Row): Promise<void> {
-  // With the casts from text, no driver encodes a value again.
-  const inserted = transaction.query(
-    `INSERT INTO ${quotedTable} (id, payload, content_type, key, attributes) ` +
-      "VALUES ($1::text::uuid, $2::text, $3::text, nullif($4::text, ''), $5::text::jsonb)",
-    [row.uuid, row.payload, row.contentType, row.key, JSON.stringify(row.attributes)],
-  );
-  // Without a promise, nothing says that the row was written. The query of bun:sqlite only prepares a statement.
-  if (!("then" in (Object(inserted) as object)))
-    throw new TypeError(`the transaction's query gave no promise; ${CLIENT_ADVICE}`);
-  try {
-    await inserted;
-  } catch (error) {
-    if ((asError(error) as NodeJS.ErrnoException).code !== UNDEFINED_TABLE) throw error;
-    throw new ConfigurationError(
-      `the database has no table ${quotedTable}; \`workpulling outbox ${row.flow}\` prints it and its JobSource`,
-    );
-  }
+function timesOf({ delay, notBefore, expires }: JobOptions): JobOptions {
+  const began = Date.now();
+  const timeOf = (time?: number | Date): Date | undefined =>
+    typeof time === "number" ? new Date(began + Math.round(1000 * Math.max(0, time))) : time;
+  return { notBefore: timeOf(delay ?? notBefore), expires: timeOf(expires) };
 }

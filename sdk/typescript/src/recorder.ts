@@ -9,6 +9,7 @@ import { ConfigurationError, NotFinished, UnknownTask } from "./errors.js";
 import { summaryOf } from "./failure.js";
 import { Attempt, type Job } from "./job.js";
 import {
+  batchIn,
   blockersOf,
   cancel,
   failureHeaders,
@@ -263,13 +264,19 @@ class RecordedJob implements CapturedJob {
   async #runAttempt(worker: Runner): Promise<CapturedOutcome> {
     const stored = this.#stored;
     const { id, type, status } = stored;
+    if (stored.isRedriven) {
+      stored.isRedriven = false;
+      this.#nextAttempt = 1;
+      this.#failureJob = undefined; // the job has been a dead letter, so its failure job stays
+    }
     const cancelled = status.state === "cancelled";
     const checkpoint = this.outcome?.checkpoint;
     const options = { id, type, flow: this.flow, key: status.key, attempt: this.#nextAttempt, checkpoint, cancelled };
     const headers = Object.entries(stored.headers).filter(([name]) => DELIVERED_HEADERS.includes(name));
     headers.push(["ce-workpullingsequence", String(status.sequence)]);
     if (this.outcome) headers.push(["ce-workpullingredelivered", "true"]);
-    if (stored.members) headers.push(["ce-workpullingafter", stored.headers["workpulling-after"]]);
+    const followed = batchIn(stored.headers["workpulling-after"]);
+    if (followed) headers.push(["ce-workpullingafter", encodeURIComponent(followed)]);
     const attempt = new RecordedAttempt(this.#recorder, stored, options, Object.fromEntries(headers));
     const turn = attempt.turnAt(worker, stored.uniqueName);
     // The test retries, so the failure was not final.
@@ -320,8 +327,12 @@ export class Recorder implements StandIn {
     readonly options: CaptureOptions & { keepAddresses?: boolean },
   ) {}
 
-  send(flow: string, request: Request): Promise<Response> {
-    return this.intakeOf(flow).send(request);
+  async send(flow: string, request: Request): Promise<Response> {
+    const response = await this.intakeOf(flow).send(request);
+    if (request.path.endsWith("/retry")) {
+      await this.runEagerly(this.find(flow, [String(memberOf(decodeResult(response), "id"))]));
+    }
+    return response;
   }
 
   intakeOf(flow: string): MemoryIntake {

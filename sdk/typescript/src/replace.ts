@@ -1,13 +1,10 @@
 // Replaces a job, which the caller names by an id of its own or by the full id.
 
 import { encodeEvent } from "./codec.js";
-import type { Request } from "./connection.js";
 import { AccessDenied, IdReused, InvalidRequest, NotFound } from "./errors.js";
-import { type Flow, jsonOf, type Receipt, type SendOptions } from "./flow.js";
+import { type Flow, jsonOf, type Receipt, type SendOptions, type Submission } from "./flow.js";
 import { DEFAULT_TYPE } from "./job.js";
 import type { JobStatus } from "./status.js";
-
-type Submission = Request & Required<Pick<Request, "headers" | "body">>;
 
 // The start of the full id of a job that an SDK has submitted, by itself or as a member of a batch.
 const FULL_ID = /^(\|[^|]+|batches\/[^|]+)\|./;

@@ -21,6 +21,8 @@ function album(url?: string, retryFor?: number) {
   return { app, square, total, totals };
 }
 
+const nameOf = ({ id }: { id: string }) => id.replace("%app|", "");
+
 const receipts = (...statuses: number[]): Answer => [
   207,
   {},
@@ -88,7 +90,7 @@ test("a captured final step is held by a failed or cancelled member, until its o
     cancelled: 1,
   });
   await negative?.run();
-  await square.batch([2, -3, 2, 4], { then: total.prepare("x"), resume: batch.id });
+  await square.batch([2, -3, 2, 4], { then: total.prepare("x"), resume: nameOf(batch) });
   assert.deepEqual(await jobs.run(), []);
   await assert.rejects(total.job(step?.id ?? "").result(), /held by the member .* cancelled/);
   await step?.run();
@@ -189,7 +191,7 @@ test("a member that the last call has not repeated holds the captured step", asy
   const { app, square, total, totals } = album();
   using jobs = capture(app);
   const earlier = await square.batch([1, 2]);
-  await square.batch([2, 3], { then: total.prepare("x"), resume: earlier.id });
+  await square.batch([2, 3], { then: total.prepare("x"), resume: nameOf(earlier) });
   assert.equal((await jobs.run()).length, 3);
   const step = jobs.submitted[3];
   await assert.rejects(total.job(step?.id ?? "").result(), /did not repeat 1 of the members/);
@@ -330,7 +332,7 @@ for (const eager of [false, true]) {
     if (!eager) await jobs.run();
     assert.deepEqual(totals, [[9, 4]]);
     await assert.rejects(square.submit(3, { id, replace: true }), /^IdReused: .* it has ended/);
-    await square.batch([-1, 2], { then: total.prepare("x"), resume: batch.id });
+    await square.batch([-1, 2], { then: total.prepare("x"), resume: nameOf(batch) });
     assert.equal(jobs.submitted.length, 4);
   });
 }
@@ -368,4 +370,33 @@ test("a job can read a finished job of its own flow, but cannot leave a map unre
   await jobs.run();
   assert.equal((await runJob(reading, undefined)).result, 2);
   assert.equal((await runJob(mapping, undefined)).state, "rejected");
+});
+
+for (const eager of [false, true]) {
+  test(`retry repeats a dead letter and releases a held step, ${eager ? "with" : "without"} eager`, async () => {
+    const { app, square, total, totals } = album();
+    using jobs = capture(app, { eager, throwErrors: false });
+    const batch = await square.batch([-1, 2], { then: total.prepare("x") });
+    await jobs.run();
+    const deadLetters = async (type: string) => (await app.client.counts({ type })).deadLetters;
+    assert.deepEqual([await deadLetters("square"), await deadLetters("total")], [1, 0]);
+    // It starts at its first attempt again, and so fails.
+    assert.ok(await square.job(jobs.submitted[0]?.id ?? "").retry());
+    assert.equal((await jobs.run()).length, eager ? 0 : 1);
+    assert.deepEqual([await deadLetters("square"), totals], [1, []]);
+    assert.ok(await total.job(`|then|${batch.id}`).retry());
+    await jobs.run();
+    assert.deepEqual(totals, [["JobFailed", 4]]);
+  });
+}
+
+test("a captured batch is cancelled with its final step", async () => {
+  const { app, square, total } = album();
+  using jobs = capture(app);
+  const batch = await square.batch([1, 2], { then: total.prepare("x") });
+  assert.equal(jobs.submitted.at(-1)?.id, `|then|%app|${nameOf(batch)}`);
+  await app.client.batch(nameOf(batch)).cancel();
+  assert.deepEqual([(await batch.counts()).cancelled, await jobs.run()], [2, []]);
+  assert.equal(await square.job(jobs.submitted[0]?.id ?? "").retry(), false);
+  await assert.rejects(square.batch([1], { resume: batch.id }), /name of a batch/);
 });

@@ -29,8 +29,8 @@ test("jobs reads pages on demand, and past an empty one", async (t) => {
 
 test("a refusal names the remedy", async (t) => {
   for (const [call, status, body, name, message] of [
-    ["counts", 403, { type: "forbidden" }, "AccessDenied", /--verb=browse/],
-    ["jobs", 403, { type: "forbidden" }, "AccessDenied", /--verb=browse/],
+    ["counts", 403, { type: "forbidden" }, "AccessDenied", /workpulling connect f/],
+    ["jobs", 403, { type: "forbidden" }, "AccessDenied", /workpulling connect f/],
     ["jobs", 400, { detail: 'the parameter "since" is not one of [key]' }, "InvalidRequest", /upgrade the flow/],
     ["jobs", 400, { detail: "no such state" }, "InvalidRequest", /^no such state$/],
     ["counts", 200, { state: "Loading" }, "Unavailable", /Loading; try again/],
@@ -38,4 +38,13 @@ test("a refusal names the remedy", async (t) => {
     const client = new Client("f", { url: (await intake(t, [[status, {}, JSON.stringify(body)]])).url });
     await assert.rejects(call === "counts" ? client.counts() : client.jobs().next(), { name, message });
   }
+});
+
+test("a producer of 0.7 is told from an unknown job", async (t) => {
+  const { url } = await intake(t, [[404], [404], [404, {}, '{"type": "not-found"}']]);
+  const client = new Client("f", { url });
+  const old = { name: "InvalidRequest", message: /update the flow's producer/ };
+  await assert.rejects(client.counts({ type: "send" }), old);
+  await assert.rejects(client.job("a").retry(), old);
+  await assert.rejects(client.job("a").retry(), { name: "NotFound" });
 });

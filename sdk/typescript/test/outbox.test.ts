@@ -1,11 +1,9 @@
 // The option transaction. test/sdk runs it against PostgreSQL.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import pg from "pg";
-import { App, type SubmitOptions, type Transaction } from "../src/index.js";
-import { jobIdOf, type Row, uuidOf } from "../src/outbox.js";
+import { App, Client, type SubmitOptions, type Transaction } from "../src/index.js";
 import { capture, runJob } from "../src/testing.js";
 import { type Answer, intake, recordWarnings } from "./support.js";
 
@@ -15,24 +13,36 @@ function recordingTransaction() {
 }
 
 const taskOf = (app: App) => app.task("double", (number: number) => 2 * number);
-const OUTBOX_JOB = `shop|${uuidOf("a")}|${"0".repeat(24)}`;
 const unknownJob: Answer = [404, {}, '{"type": "not-found"}'];
 
-test("ids agree with the source's", () => {
-  const file = new URL("../../../internal/source/testdata/job-ids.json", import.meta.url);
-  const vectors = JSON.parse(readFileSync(file, "utf8")) as (Row & { userId: string; jobId: string })[];
-  assert.ok(vectors.length > 0);
-  for (const vector of vectors) {
-    assert.equal(jobIdOf(vector), vector.jobId);
-    if (vector.userId) assert.equal(uuidOf(vector.userId), vector.uuid);
-  }
+test("a row has the job's id, and times instead of durations", async (t) => {
+  t.mock.method(Date, "now", () => Date.parse("2030-01-02T03:00:00Z"));
+  const transaction = recordingTransaction();
+  const task = taskOf(new App("shop", { outbox: "workpulling_outbox" })).options({ transaction, delay: 60 });
+  assert.equal((await task.submit(1, { id: "é %41", expires: 3600, key: "ü" })).id, "é %41");
+  await task.submit(1, { unique: "é" });
+  const [timed, unique] = transaction.queries;
+  assert.match(timed?.text ?? "", /INTO "workpulling_outbox"."jobs" .* FROM "workpulling_outbox"."flows"/);
+  assert.deepEqual(timed?.text.match(/\$\d/g), ["$1", "$2", "$3", "$4", "$5", "$6"]);
+  assert.deepEqual(timed.values.slice(0, 5), ["shop", "shop", "1", "application/json", "ü"]);
+  assert.deepEqual(JSON.parse(timed.values[5] ?? ""), {
+    "ce-type": "double",
+    "workpulling-flow": "shop",
+    "workpulling-id": "é %41",
+    "workpulling-not-before": "2030-01-02T03:01:00.000Z",
+    "workpulling-expires": "2030-01-02T04:00:00.000Z",
+  });
+  assert.partialDeepStrictEqual(JSON.parse(unique?.values[5] ?? ""), {
+    "workpulling-delay": "60.000s",
+    "workpulling-unique": "name=%C3%A9",
+  });
 });
 
 test("a submission contacts only the database, and quotes its table", async (t) => {
   const { url, requests } = await intake(t);
   const transaction = recordingTransaction();
   await taskOf(new App("shop", { url, outbox: 'My.out"box' })).submit(1, { transaction });
-  assert.match(transaction.queries[0]?.text ?? "", /^INSERT INTO "My"\."out""box" \(/);
+  assert.match(transaction.queries[0]?.text ?? "", /^INSERT INTO "My"\."out""box" \(.* FROM "My"\."out""box_flows"/);
   assert.equal(requests.length, 0);
   for (const outbox of ["", "a.", "a.b.c", "a\0"]) assert.throws(() => new App("shop", { outbox }), /schema\.table/);
 });
@@ -41,7 +51,7 @@ test("options that the flow would not take are refused before the statement", as
   const transaction = recordingTransaction();
   const task = taskOf(new App("shop")).options({ transaction });
   const cases: [SubmitOptions, RegExp][] = [
-    [{ unique: true }, /combined with unique/],
+    [{ unique: true, expires: 60 }, /combined with expires/],
     [{ replace: true }, /combined with replace/],
     [{ batch: "may" }, /combined with batch/],
     [{ timeout: 1 }, /combined with timeout/],
@@ -60,19 +70,64 @@ test("options that the flow would not take are refused before the statement", as
     [{ signal: AbortSignal.abort() }, /aborted/],
   ];
   for (const [options, message] of cases) await assert.rejects(task.submit(1, options), message);
+  for (const payload of [Buffer.of(0xff), "a\0", Buffer.of()]) {
+    await assert.rejects(new Client("shop").submit(payload, { transaction }), /UTF-8 text/);
+  }
   assert.deepEqual(transaction.queries, []);
 });
 
 test("no other call ignores a transaction", async () => {
-  const app = new App("shop");
-  const options = { key: "k", transaction: recordingTransaction() };
-  const task = taskOf(app).options(options);
-  const refusal = /only the submit of a task/;
+  const task = taskOf(new App("shop")).options({ transaction: recordingTransaction() });
+  const refusal = /a transaction is for submit/;
   assert.throws(() => task.map([1]), refusal);
   assert.throws(() => task.prepare(1), refusal);
-  assert.throws(() => app.client.map([1], options), refusal);
   await assert.rejects(task.batch([1]), refusal);
-  await assert.rejects(app.client.submit(1, options), refusal);
+});
+
+test("a default transaction applies to each submission, unless that opts out", async (t) => {
+  const transaction = recordingTransaction();
+  const { url, requests } = await intake(t);
+  for (const given of [transaction, () => transaction]) {
+    const app = new App("shop", { url, transaction: given });
+    const task = taskOf(app);
+    await task.submit(1);
+    await app.client.submit(1);
+    await task.submit(1, { transaction: false });
+  }
+  await taskOf(new App("shop", { url, transaction: () => undefined })).submit(1);
+  assert.deepEqual([transaction.queries.length, requests.length], [4, 3]);
+});
+
+test("a default transaction excludes a call unless that opts out", async () => {
+  const app = new App("shop", { transaction: recordingTransaction() });
+  const task = taskOf(app);
+  using jobs = capture(app);
+  const calls = [
+    (options: { transaction?: false }) => task.submit(1, { ...options, id: "a", replace: true }),
+    (options: { transaction?: false }) => task.batch([1], { ...options, then: task.prepare(2) }),
+    async (options: { transaction?: false }) => Array.fromAsync(task.options(options).map([1])),
+    async (options: { transaction?: false }) => Array.fromAsync(app.client.map([1], { ...options, type: "double" })),
+  ];
+  for (const call of calls) await assert.rejects(call({}), /pass transaction: false/);
+  assert.deepEqual(jobs.submitted, []);
+  for (const call of calls) await call({ transaction: false });
+});
+
+test("a job uses a default function, but no connection that it shares", async (t) => {
+  const { url, requests } = await intake(t);
+  const [own, shared] = [recordingTransaction(), recordingTransaction()];
+  const children = [() => own, shared].map((transaction) => taskOf(new App("shop", { url, transaction })));
+  const parent = new App("shop").task("parent", () => Promise.all(children.map((child) => child.submit(1))));
+  assert.equal((await runJob(parent, undefined)).state, "confirmed");
+  assert.deepEqual([own.queries.length, shared.queries.length, requests.length], [1, 0, 1]);
+});
+
+test("a captured job does not join the transaction of its submitter", async () => {
+  const app = new App("shop", { transaction: recordingTransaction });
+  const member = taskOf(app);
+  using jobs = capture(app, { eager: true });
+  await app.task("parent", () => member.batch([1])).submit();
+  assert.equal(jobs.submitted[1]?.outcome?.result, 2);
 });
 
 test("a connection of another kind is refused", async () => {
@@ -96,7 +151,7 @@ test("a handle waits for its row and through an outage", async (t) => {
   recordWarnings(t);
   const answers: Answer[] = [unknownJob, "close", [503], unknownJob];
   const { url } = await intake(t, [...answers, [200, {}, "done"], ...answers, [200, {}, '{"state": "confirmed"}']]);
-  const job = taskOf(new App("shop", { url, retryFor: 0 })).job(OUTBOX_JOB);
+  const job = await taskOf(new App("shop", { url, retryFor: 0 })).submit(1, { transaction: recordingTransaction() });
   assert.equal(String(await job.result()), "done");
   assert.equal((await job.wait()).state, "confirmed");
 });
@@ -104,18 +159,19 @@ test("a handle waits for its row and through an outage", async (t) => {
 test("a handle says why its job may be unknown, and other handles do not wait", async (t) => {
   const { url } = await intake(t, Array<Answer>(100).fill(unknownJob));
   const task = taskOf(new App("shop", { url }));
-  const job = task.job(OUTBOX_JOB);
+  const job = await task.submit(1, { transaction: recordingTransaction() });
   await assert.rejects(job.result({ timeout: 0.05 }), { name: "NotFinished", message: /rolled back/ });
   await assert.rejects(job.wait({ signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
   await assert.rejects(job.status(), { name: "NotFound", message: /outbox/ });
   await assert.rejects(job.cancel(), { name: "NotFound", message: /outbox/ });
-  for (const id of ["a", `other-${OUTBOX_JOB}`]) await assert.rejects(task.job(id).result(), { name: "NotFound" });
+  await assert.rejects(task.job(job.id).result(), { name: "NotFound" });
 });
 
 test("a long wait for an unknown job warns", async (t) => {
   const warnings = recordWarnings(t);
   const { url } = await intake(t, [unknownJob]);
-  const result = taskOf(new App("shop", { url })).job(OUTBOX_JOB).result();
+  const job = await taskOf(new App("shop", { url })).submit(1, { transaction: recordingTransaction() });
+  const result = job.result();
   const later = performance.now() + 11_000;
   t.mock.method(performance, "now", () => later);
   await result;
@@ -133,15 +189,28 @@ test("the test helpers record and run the job without a table", async (t) => {
   const jobs = capture(app);
   t.after(() => jobs.close());
   const options = { transaction, id: "order", key: "k" };
-  const job = await task.submit(1, options);
-  for (const number of [1, 2]) await task.submit(number, options);
+  const warnings = recordWarnings(t);
+  await task.submit(1, options);
+  await task.submit(1, { ...options, transaction: false });
+  await task.submit(2, options);
+  assert.match(warnings().join(), /row aside/);
   assert.deepEqual(
-    jobs.submitted.map((captured) => [captured.payload, captured.options]),
-    [1, 2].map((payload) => [payload, options]),
+    jobs.submitted.map((captured) => [captured.id, captured.payload, captured.options]),
+    [["order", 1, options]],
   );
-  assert.equal(await task.job(job.id).result(), 2);
-  await assert.rejects(task.job("order").result(), { name: "NotFound" });
-  await assert.rejects(task.job(OUTBOX_JOB).result(), { name: "NotFound" });
+  assert.ok(await task.job("order").cancel());
+  assert.equal((await (await task.submit(1, options)).status()).state, "cancelled");
+
+  await task.submit(5, { transaction, unique: "a" });
+  const merged = await task.submit(6, { transaction, unique: "a" });
+  assert.deepEqual(
+    (await jobs.run()).map((outcome) => outcome.result),
+    [12],
+  );
+  assert.throws(() => merged.id, /has no handle/);
+  for (const use of ["status", "wait", "result", "cancel", "retry"] as const) {
+    await assert.rejects(merged[use](), { name: "InvalidRequest", message: /has no handle/ });
+  }
   await assert.rejects(task.submit(1, { transaction: new pg.Pool() }), /pool/);
 
   const eager = capture(app, { eager: true });

@@ -52,6 +52,11 @@ func (s Session) FanOut() {
 	incomplete := s.call(flow, "batch", []int{2, withoutResult}, object{"then": "incomplete"})
 	s.Expect(s.call(flow, "result", s.finalStep(incomplete))).To(isError("JobFailed", "has no result"))
 
+	cancelled := s.call(flow, "batch", []int{1, 2}, object{"then": "cancelled", "delay": 3600})
+	s.Expect(s.call(flow, "batchCancel", cancelled)).To(BeNil())
+	s.expectCounts(cancelled, object{"total": 2, "cancelled": 2})
+	s.Expect(s.call(flow, "status", s.finalStep(cancelled))).To(has(object{"state": "cancelled"}))
+
 	s.Expect(s.Run(flow, object{}, object{"type": "twice"})).To(isError("JobFailed", "give each call another name"))
 	s.Expect(s.Run(flow, object{}, object{"type": "impatient"})).To(isError("JobFailed", "use task.batch("))
 }
@@ -92,7 +97,7 @@ func (s Session) HeldSteps() {
 	s.Expect(s.call(flow, "wait", s.finalStep(changed), object{"timeout": 0.5})).To(isError("NotFinished", "scheduled"))
 	s.Expect(s.call(flow, "cancel", s.finalStep(changed))).To(BeTrue())
 
-	s.Expect(correct("|local|unknown")).To(isError("NotFound", "is a full id"))
+	s.Expect(correct("|web|unknown")).To(isError("NotFound", "is a full id"))
 }
 
 // FanOutInPages checks a job that fans out the member 2, delays itself, and then fans out the member 3.

@@ -76,6 +76,18 @@ var Scenarios = []Scenario{
 		s.Expect(s.call("main", "result", finished)).To(Equal("now"))
 		s.Expect(s.call("main", "cancel", finished)).To(BeFalse())
 	}},
+	{Name: "retry runs a dead letter again, but no other finished job", Run: func(s Session) {
+		dead := s.submit("main", object{"do": "reject", "message": "no address"})
+		s.Expect(s.call("main", "wait", dead)).To(has(object{"state": "dead-lettered"}))
+		s.Expect(s.call("main", "retry", dead)).To(BeTrue())
+		s.Expect(s.call("main", "wait", dead)).To(has(object{"state": "dead-lettered", "details": has(object{"history": HaveLen(2)})}))
+
+		waiting := s.submit("main", "later", object{"delay": 3600})
+		s.Expect(s.call("main", "retry", waiting)).To(BeTrue())
+		s.Expect(s.call("main", "cancel", waiting)).To(BeTrue())
+		s.Expect(s.call("main", "retry", waiting)).To(BeFalse())
+		s.Expect(s.call("main", "retry", "unknown")).To(isError("NotFound", ""))
+	}},
 	{Name: "a timeout leaves the job running, and another process gets its result", Run: func(s Session) {
 		id := s.working(hold("timeout"))
 		for _, call := range []string{"result", "wait"} {

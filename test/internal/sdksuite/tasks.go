@@ -28,6 +28,8 @@ func (s Session) Tasks() {
 
 	s.Eventually(s.call, timeout, 50*time.Millisecond).WithArguments(flow, "counts", "").
 		Should(has(object{"scheduled": 1, "blocked": 0, "runnable": 0, "running": 0, "deadLetters": 1}))
+	s.Expect(s.call(flow, "counts", "", object{"type": "slow"})).To(has(object{"scheduled": 0, "deadLetters": 1}))
+	s.Expect(s.call(flow, "counts", "", object{"type": "postponed"})).To(has(object{"scheduled": 1, "deadLetters": 0}))
 	s.Expect(s.call(flow, "jobs", "", object{"since": 3600})).To(HaveLen(4))
 	s.Expect(s.call(flow, "jobs", "", object{"key": "k"})).To(ConsistOf(has(object{"id": postponed, "type": "postponed"})))
 	s.Expect(s.call(flow, "jobs", "", object{"state": "dead-lettered"})).To(ConsistOf(has(object{"id": slow, "type": "slow"})))

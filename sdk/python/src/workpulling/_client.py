@@ -2,17 +2,19 @@
 
 import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Generic, Self, Unpack, cast
+from typing import TYPE_CHECKING, Any, Generic, Literal, Self, Unpack, cast
 
 from ._batch_results import BatchReader
 from ._codec import Result
 from ._connection import AsyncConnection, Connection, Location, checked_name
+from ._errors import InvalidRequest
 from ._fan_out import BatchCounts, count_members
 from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
 from ._map import END, BatchRun
-from ._operations import DEFAULT_OUTBOX, Flow, JobOptions, JobStatus, close_request, decode_outcome, outcome_of
-from ._outbox import asubmit_in_transaction, submit_in_transaction
+from ._operations import Flow, JobOptions, JobStatus, close_request, decode_outcome, outcome_of
+from ._outbox import Outbox
 from ._submission import submit
+from ._transaction import DEFAULT_OUTBOX
 from ._values import encode_payload
 
 if TYPE_CHECKING:  # the default keeps annotations without a type argument valid
@@ -24,13 +26,15 @@ else:
 
     R = TypeVar("R", covariant=True)
 
+T = TypeVar("T")
+_Load = Callable[[Result, str], T]
 
 NO_TRANSACTION = object()
 
 
 def given_options(*, transaction: object, **options: object) -> dict[str, Any]:
     if transaction is None:  # a direct submission would run the job of a transaction that is rolled back
-        raise TypeError("transaction is None; pass the connection, which in Django is django.db.connection")
+        raise TypeError("transaction is None; pass the connection, which in Django is django.db.connection, or False")
     if transaction is not NO_TRANSACTION:
         options["transaction"] = transaction
     return {name: value for name, value in options.items() if value is not None}
@@ -45,6 +49,8 @@ class Client:
 
     A request without success is repeated for retry_for seconds. Threads can share a client.
     outbox is the table or schema.table for the jobs that are submitted in a transaction.
+    transaction is the default of each submission: a connection, or a function that returns the current one or None.
+    In a job, it applies only inside a block such as Django's atomic, and only if jobs do not share the connection.
     A job that waits for another job of its flow is rejected, unless allow_wait_in_job is set.
 
     It sends 32 requests at a time, ignores socket.setdefaulttimeout, and logs to the logger workpulling. A client
@@ -58,11 +64,13 @@ class Client:
         *,
         retry_for: float = 120,
         outbox: str = DEFAULT_OUTBOX,
+        transaction: object = None,
         allow_wait_in_job: bool = False,
         **location: Unpack[Location],
     ) -> None:
-        self._flow = Flow(checked_name(flow), retry_for, outbox, allow_wait_in_job)
+        self._flow = Flow(checked_name(flow), retry_for, allow_wait_in_job)
         self._connection = Connection(flow, location)
+        self._outbox = Outbox(self._flow, self._connection, outbox, transaction)
 
     def submit(
         self,
@@ -89,18 +97,23 @@ class Client:
         combined with id, replace, batch, expires or not_before, and map does not take it.
 
         transaction is a PostgreSQL connection of psycopg or Django, or a Connection or Session of SQLAlchemy. The call
-        then only inserts a row into the flow's outbox, and the job runs if that is committed. An id merges only
-        identical calls. transaction cannot be combined with unique, replace, batch or timeout.
+        then only inserts a row into the flow's outbox, and the job runs if that is committed. It cannot be
+        combined with replace, batch or timeout. False submits without the client's default transaction.
 
         It raises TypeError for a payload that would arrive changed, such as a model with a SecretStr.
         """
         given = given_options(id=id, batch=batch, timeout=timeout, unique=unique, transaction=transaction)
-        return self.job(self._submit(encode_payload(payload), type, {**given, **options}))
+        return self._submit(encode_payload(payload), type, {**given, **options}, decode_outcome)
 
-    def _submit(self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any]) -> str:
-        if "transaction" in options:
-            return submit_in_transaction(self._flow, self._connection, payload, type, options)
-        return self._connection.run(submit(self._flow, payload, type, **options))
+    def _submit(
+        self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any], load: _Load[T]
+    ) -> "JobHandle[T]":
+        transaction = self._outbox.transaction_of(options)
+        if transaction is not None:
+            id = self._outbox.submit(transaction, payload, type, options)
+        else:
+            id = self._connection.run(submit(self._flow, payload, type, options))
+        return JobHandle(id, self._flow, self._connection, load, transaction is not None)
 
     def job(self, id: str) -> "JobHandle":
         """Returns the handle of an earlier job, by its handle's id or by the id that you gave it."""
@@ -114,6 +127,7 @@ class Client:
         batch: str | None = None,
         resume: bool = False,
         window: int = 10_000,
+        transaction: Literal[False] | None = None,
         **options: Unpack[JobOptions],
     ) -> "Results":
         """Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError.
@@ -122,6 +136,7 @@ class Client:
         are ahead of the next result, and results behind a slow job wait in memory. If another client cancels the
         whole batch, it raises JobCancelled. Without resume, jobs that have succeeded in a named batch can run again.
         """
+        self._outbox.refuse_transaction("map", {"transaction": transaction})
         return Results(BatchRun(self._flow, payloads, batch, resume, window, options, type), self._connection)
 
     def batch(self, id: str) -> "BatchHandle":
@@ -144,12 +159,12 @@ class Client:
         while reader.has_more:
             yield from self._connection.run(reader.next_page())
 
-    def counts(self) -> JobCounts:
-        """Counts the flow's unfinished jobs and dead letters. The account needs the verb browse."""
-        return self._connection.run(count_jobs(self._flow))
+    def counts(self, *, type: str | None = None) -> JobCounts:
+        """Counts the unfinished jobs and dead letters of the flow, or of the task with the name in type."""
+        return self._connection.run(count_jobs(self._flow, type))
 
     def jobs(self, **filter: Unpack[JobFilter]) -> Iterator[JobStatus]:
-        """Yields the flow's jobs, oldest first, and reads pages as you iterate. The account needs the verb browse."""
+        """Yields the flow's jobs, oldest first, and reads pages as you iterate."""
         query = query_of(filter)
         after: int | None = 0
         while after is not None:
@@ -166,29 +181,53 @@ class Client:
         self.close()
 
 
-@dataclasses.dataclass(frozen=True)
-class JobHandle(Generic[R]):
+class _HasId:
+    _id: str | None
+
+    @property
+    def id(self) -> str:
+        if self._id is None:
+            raise InvalidRequest(
+                "a unique call in a transaction has no handle, because the flow chooses its job after the commit; "
+                "to follow the job, submit it with transaction=False"
+            )
+        return self._id
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}(id={self._id!r})"
+
+
+@dataclasses.dataclass(frozen=True, repr=False)
+class JobHandle(_HasId, Generic[R]):
     """A submitted job. A timeout is in seconds, raises NotFinished, and does not cancel the job."""
 
-    id: str
-    _flow: Flow = dataclasses.field(repr=False)
-    _connection: Connection = dataclasses.field(repr=False, compare=False)
-    _load: Callable[[Result, str], R] = dataclasses.field(repr=False, compare=False)
+    _id: str | None
+    _flow: Flow
+    _connection: Connection = dataclasses.field(compare=False)
+    _load: _Load[R] = dataclasses.field(compare=False)
+    _from_outbox: bool = dataclasses.field(default=False, compare=False)
 
     def status(self) -> JobStatus:
-        return self._connection.run(self._flow.status(self.id))
+        return self._connection.run(self._flow.status(self.id, self._from_outbox))
 
     def wait(self, timeout: float | None = None) -> JobStatus:
         """Returns the status once the job has ended in any way."""
-        return self._connection.run(self._flow.wait(self.id, timeout))
+        return self._connection.run(self._flow.wait(self.id, timeout, self._from_outbox))
 
     def result(self, timeout: float | None = None) -> R:
         """Returns the handler's value, or raises JobFailed, JobCancelled or ResultUnavailable."""
-        return self._load(self._connection.run(self._flow.result(self.id, timeout)), self.id)
+        return self._load(self._connection.run(self._flow.result(self.id, timeout, self._from_outbox)), self.id)
 
     def cancel(self) -> bool:
         """Returns False if the job had finished. A running job can still succeed."""
-        return self._connection.run(self._flow.cancel(self.id))
+        return self._connection.run(self._flow.cancel(self.id, self._from_outbox))
+
+    def retry(self) -> bool:
+        """Runs a failed job again now, or releases a held final step.
+
+        It returns False if the job has succeeded, or was cancelled or dropped.
+        """
+        return self._connection.run(self._flow.retry(self.id, self._from_outbox))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -202,6 +241,10 @@ class BatchHandle:
     def counts(self) -> BatchCounts:
         """Makes one request. For a batch of another account, it needs the verb get."""
         return self._connection.run(count_members(self._flow, self.id))
+
+    def cancel(self) -> None:
+        """Cancels the unfinished members and the final step. A running job can still succeed."""
+        self._connection.run(self._flow.cancel_batch(self.id))
 
 
 class Results(Generic[R]):
@@ -234,11 +277,13 @@ class AsyncClient:
         *,
         retry_for: float = 120,
         outbox: str = DEFAULT_OUTBOX,
+        transaction: object = None,
         allow_wait_in_job: bool = False,
         **location: Unpack[Location],
     ) -> None:
-        self._flow = Flow(checked_name(flow), retry_for, outbox, allow_wait_in_job)
+        self._flow = Flow(checked_name(flow), retry_for, allow_wait_in_job)
         self._connection = AsyncConnection(flow, location)
+        self._outbox = Outbox(self._flow, self._connection, outbox, transaction)
 
     async def submit(
         self,
@@ -253,12 +298,17 @@ class AsyncClient:
         **options: Unpack[JobOptions],
     ) -> "AsyncJobHandle":
         given = given_options(id=id, batch=batch, timeout=timeout, unique=unique, transaction=transaction)
-        return self.job(await self._submit(encode_payload(payload), type, {**given, **options}))
+        return await self._submit(encode_payload(payload), type, {**given, **options}, decode_outcome)
 
-    async def _submit(self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any]) -> str:
-        if "transaction" in options:
-            return await asubmit_in_transaction(self._flow, self._connection, payload, type, options)
-        return await self._connection.run(submit(self._flow, payload, type, **options))
+    async def _submit(
+        self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any], load: _Load[T]
+    ) -> "AsyncJobHandle[T]":
+        transaction = self._outbox.transaction_of(options)
+        if transaction is not None:
+            id = await self._outbox.asubmit(transaction, payload, type, options)
+        else:
+            id = await self._connection.run(submit(self._flow, payload, type, options))
+        return AsyncJobHandle(id, self._flow, self._connection, load, transaction is not None)
 
     def job(self, id: str) -> "AsyncJobHandle":
         return AsyncJobHandle(id, self._flow, self._connection, decode_outcome)
@@ -271,8 +321,10 @@ class AsyncClient:
         batch: str | None = None,
         resume: bool = False,
         window: int = 10_000,
+        transaction: Literal[False] | None = None,
         **options: Unpack[JobOptions],
     ) -> "AsyncResults":
+        self._outbox.refuse_transaction("map", {"transaction": transaction})
         return AsyncResults(BatchRun(self._flow, payloads, batch, resume, window, options, type), self._connection)
 
     def batch(self, id: str) -> "AsyncBatchHandle":
@@ -291,8 +343,8 @@ class AsyncClient:
             for item in await self._connection.run(reader.next_page()):
                 yield item
 
-    async def counts(self) -> JobCounts:
-        return await self._connection.run(count_jobs(self._flow))
+    async def counts(self, *, type: str | None = None) -> JobCounts:
+        return await self._connection.run(count_jobs(self._flow, type))
 
     async def jobs(self, **filter: Unpack[JobFilter]) -> AsyncIterator[JobStatus]:
         query = query_of(filter)
@@ -312,26 +364,30 @@ class AsyncClient:
         await self.close()
 
 
-@dataclasses.dataclass(frozen=True)
-class AsyncJobHandle(Generic[R]):
+@dataclasses.dataclass(frozen=True, repr=False)
+class AsyncJobHandle(_HasId, Generic[R]):
     """Is JobHandle for asyncio."""
 
-    id: str
-    _flow: Flow = dataclasses.field(repr=False)
-    _connection: AsyncConnection = dataclasses.field(repr=False, compare=False)
-    _load: Callable[[Result, str], R] = dataclasses.field(repr=False, compare=False)
+    _id: str | None
+    _flow: Flow
+    _connection: AsyncConnection = dataclasses.field(compare=False)
+    _load: _Load[R] = dataclasses.field(compare=False)
+    _from_outbox: bool = dataclasses.field(default=False, compare=False)
 
     async def status(self) -> JobStatus:
-        return await self._connection.run(self._flow.status(self.id))
+        return await self._connection.run(self._flow.status(self.id, self._from_outbox))
 
     async def wait(self, timeout: float | None = None) -> JobStatus:
-        return await self._connection.run(self._flow.wait(self.id, timeout))
+        return await self._connection.run(self._flow.wait(self.id, timeout, self._from_outbox))
 
     async def result(self, timeout: float | None = None) -> R:
-        return self._load(await self._connection.run(self._flow.result(self.id, timeout)), self.id)
+        return self._load(await self._connection.run(self._flow.result(self.id, timeout, self._from_outbox)), self.id)
 
     async def cancel(self) -> bool:
-        return await self._connection.run(self._flow.cancel(self.id))
+        return await self._connection.run(self._flow.cancel(self.id, self._from_outbox))
+
+    async def retry(self) -> bool:
+        return await self._connection.run(self._flow.retry(self.id, self._from_outbox))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -344,6 +400,9 @@ class AsyncBatchHandle:
 
     async def counts(self) -> BatchCounts:
         return await self._connection.run(count_members(self._flow, self.id))
+
+    async def cancel(self) -> None:
+        await self._connection.run(self._flow.cancel_batch(self.id))
 
 
 class AsyncResults(Generic[R]):

@@ -249,6 +249,11 @@ def calling_job() -> Job | None:
     return None if job is None or job._ended else job
 
 
+def is_in_handler() -> bool:
+    """Reports whether a job has started the calling code. That includes a batched call with several jobs."""
+    return running in contextvars.copy_context() or bool(only_job)
+
+
 def current_job() -> Job:
     """Returns the job that the calling task or handler runs, or raises LookupError."""
     if (job := running.get()) is None:

@@ -6,14 +6,14 @@ from typing import Literal, TypedDict
 from urllib.parse import urlencode
 
 from ._connection import Steps
-from ._errors import AccessDenied, Unavailable
+from ._errors import AccessDenied, Unavailable, needing_release
 from ._http import Request, Response
-from ._operations import Flow, JobStatus, Phase, State
+from ._operations import Flow, JobStatus, Phase, State, checked_text
 
 
 @dataclasses.dataclass(frozen=True)
 class JobCounts:
-    """The unfinished jobs of a flow by phase, and its dead letters."""
+    """The unfinished jobs of a flow or a task by phase, and its dead letters."""
 
     scheduled: int
     blocked: int
@@ -45,10 +45,14 @@ def query_of(filter: JobFilter) -> dict[str, str]:
     return query
 
 
-def count_jobs(flow: Flow) -> Steps[JobCounts]:
-    status = (yield from _browse(flow, "status")).json()
-    if (counts := status.get("counts")) is None:
-        raise Unavailable(f"flow {flow.name} has no counts in the state {status['state']}; try again later")
+def count_jobs(flow: Flow, type: str | None) -> Steps[JobCounts]:
+    if type is None:
+        status = (yield from _browse(flow, "status")).json()
+        if (counts := status.get("counts")) is None:
+            raise Unavailable(f"flow {flow.name} has no counts in the state {status['state']}; try again later")
+    else:
+        with needing_release("counting a task's jobs"):
+            counts = (yield from _browse(flow, "counts?" + urlencode({"type": checked_text("type", type)}))).json()
     return JobCounts(*(counts[name] for name in ("scheduled", "blocked", "runnable", "running", "deadLetters")))
 
 
@@ -64,9 +68,5 @@ def _browse(flow: Flow, path: str) -> Steps[Response]:
     except AccessDenied as error:
         if error.problem != "forbidden":
             raise
-        advice = (
-            f"to count and list jobs, run `kubectl create role browse-{flow.name} --verb=browse "
-            f"--resource=workpullingflows/jobs --resource-name={flow.name}` in the flow's namespace, "
-            "and bind that role to the app's ServiceAccount"
-        )
+        advice = f"run `workpulling connect {flow.name}` for this app, or set jobsMaySubmit in its pool"
         raise AccessDenied(f"{error}; {advice}", problem=error.problem) from None

@@ -99,13 +99,8 @@ class BatchRun(BulkSubmission):
         for entry in self._unsent:
             entry.outcome = JobCancelled("the batch was cancelled before the job was stored", problem="cancelled")
         self._unsent, self._exhausted = [], True
-        after = 0
-        try:
-            while after is not None:
-                response = yield from self._flow.send(Request("POST", f"batches/{self._name}/cancel?after={after}"))
-                after = response.json().get("next")
-        except NotFound:
-            pass  # no job has joined it
+        with contextlib.suppress(NotFound):  # no job has joined it
+            yield from self._flow.cancel_batch(self.batch)
         yield from self._close()
 
     def _event_id(self, number: int, body: bytes) -> str:

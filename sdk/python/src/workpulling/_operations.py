@@ -5,7 +5,6 @@ import dataclasses
 import datetime
 import math
 import random
-import re
 import threading
 import time
 from collections.abc import Mapping
@@ -26,6 +25,7 @@ from ._errors import (
     Unavailable,
     WorkpullingError,
     error_of,
+    needing_release,
 )
 from ._http import NotConnected, Request, Response, SilentConnection
 from ._job import calling_job, log
@@ -44,11 +44,10 @@ _UNAUTHORIZED_RETRIES = 4
 # With any other problem, the intake says that it has changed nothing. A proxy's answer has none.
 _UNDECIDED_PROBLEMS = (None, "unavailable", "internal")
 PAGE_JOBS = 1000
-DEFAULT_OUTBOX = "workpulling_outbox"
 _NOT_READ_YET = (
     "the flow does not know the job {}: its transaction is open or was rolled back, "
     "its row waits in the outbox, or it ended too long ago; "
-    "check that `workpulling status` lists a source with the flow's name, which reads that table"
+    "`workpulling status` shows the flow's source"
 )
 _WAIT_IN_JOB = (
     "a job must not wait for jobs of its own flow {}, because the pool stops once all slots do so; "
@@ -205,17 +204,15 @@ def _seconds_left(deadline: float | None) -> float:
 
 
 class _Wait:
-    def __init__(self, timeout: float | None) -> None:
+    def __init__(self, timeout: float | None, from_outbox: bool = False) -> None:
+        self.from_outbox = from_outbox
         self.began = time.monotonic()
         self.deadline = None if timeout is None else self.began + timeout
 
 
 class Flow:
-    def __init__(
-        self, name: str, retry_for: float, outbox: str = DEFAULT_OUTBOX, allow_wait_in_job: bool = False
-    ) -> None:
+    def __init__(self, name: str, retry_for: float, allow_wait_in_job: bool = False) -> None:
         self.name = name
-        self.outbox = outbox
         self.retry_for = retry_for
         self.ended_jobs = EndedJobLog(name)
         self._allow_wait_in_job = allow_wait_in_job
@@ -310,9 +307,6 @@ class Flow:
         finally:
             self._long_polls.release()
 
-    def _is_from_outbox(self, id: str) -> bool:
-        return re.fullmatch(rf"{self.name}\|[0-9a-f-]{{14}}[78][0-9a-f-]{{21}}\|[0-9a-f]{{24}}", id) is not None
-
     def _poll_until_known(self, id: str, route: str, wait: _Wait) -> Steps[Response]:
         """Is _poll, but waits until the flow is up and has read the job, if that was submitted in a transaction."""
         while True:
@@ -321,7 +315,7 @@ class Flow:
             except (NotFound, Unavailable) as error:
                 is_unknown = error.problem == "not-found"
                 is_temporary = is_unknown or isinstance(error, Unavailable)
-                if not is_temporary or not self._is_from_outbox(id):
+                if not is_temporary or not wait.from_outbox:
                     raise
                 cause: WorkpullingError = error
             if is_unknown:
@@ -333,14 +327,16 @@ class Flow:
                 self._warn_of_retry(cause)
             yield min(0.01 + waited / 4, 1, left)
 
-    def status(self, id: str) -> Steps[JobStatus]:
+    def _send_about(self, id: str, request: Request, from_outbox: bool) -> Steps[Response]:
         try:
-            response = yield from self.send(Request("GET", job_path(id)), id)
+            return (yield from self.send(request, id))
         except NotFound as error:
-            if error.problem != "not-found" or not self._is_from_outbox(id):
+            if error.problem != "not-found" or not from_outbox:
                 raise
             raise NotFound(_NOT_READ_YET.format(id), problem=error.problem, job_id=id) from None
-        return JobStatus._of(response.json())
+
+    def status(self, id: str, from_outbox: bool = False) -> Steps[JobStatus]:
+        return JobStatus._of((yield from self._send_about(id, Request("GET", job_path(id)), from_outbox)).json())
 
     def has_ended(self, id: str, seconds: float) -> Steps[bool]:
         """Waits for up to seconds, and returns whether the job has ended."""
@@ -357,20 +353,20 @@ class Flow:
         if self._forbids_wait():
             raise Reject(_WAIT_IN_JOB.format(self.name))
 
-    def _check_wait_for(self, id: str, timeout: float | None) -> Steps[None]:
+    def _check_wait_for(self, id: str, timeout: float | None, from_outbox: bool) -> Steps[None]:
         """Is check_wait, but allows a call that returns at once."""
         if timeout == 0 or not self._forbids_wait():
             return
         try:
             has_ended = (yield from self.status(id)).state != "stored"
         except NotFound:
-            has_ended = not self._is_from_outbox(id)
+            has_ended = not from_outbox
         if not has_ended:
             self.check_wait()
 
-    def wait(self, id: str, timeout: float | None) -> Steps[JobStatus]:
-        yield from self._check_wait_for(id, timeout)
-        wait = _Wait(timeout)
+    def wait(self, id: str, timeout: float | None, from_outbox: bool = False) -> Steps[JobStatus]:
+        yield from self._check_wait_for(id, timeout, from_outbox)
+        wait = _Wait(timeout, from_outbox)
         while (status := JobStatus._of((yield from self._poll_until_known(id, "", wait)).json())).state == "stored":
             self._job_warnings.report(status.details)
             if _seconds_left(wait.deadline) <= 0:
@@ -379,9 +375,9 @@ class Flow:
                 )
         return status
 
-    def result(self, id: str, timeout: float | None) -> Steps[_codec.Result]:
-        yield from self._check_wait_for(id, timeout)
-        wait = _Wait(timeout)
+    def result(self, id: str, timeout: float | None, from_outbox: bool = False) -> Steps[_codec.Result]:
+        yield from self._check_wait_for(id, timeout, from_outbox)
+        wait = _Wait(timeout, from_outbox)
         while True:
             try:
                 response = yield from self._poll_until_known(id, "/result", wait)
@@ -391,11 +387,25 @@ class Flow:
             else:
                 return _codec.Result(response.content, response.headers.get("content-type", ""))
 
-    def cancel(self, id: str) -> Steps[bool]:
+    def cancel(self, id: str, from_outbox: bool = False) -> Steps[bool]:
+        return self._change(id, Request("DELETE", job_path(id)), from_outbox)
+
+    def retry(self, id: str, from_outbox: bool = False) -> Steps[bool]:
+        with needing_release("retrying a job"):
+            return (yield from self._change(id, Request("POST", f"{job_path(id)}/retry"), from_outbox))
+
+    def _change(self, id: str, request: Request, from_outbox: bool) -> Steps[bool]:
+        """Returns False if the job had finished."""
         try:
-            yield from self.send(Request("DELETE", job_path(id)), id)
+            yield from self._send_about(id, request, from_outbox)
         except InvalidRequest as error:
             if error.problem == "already-finished":
                 return False
             raise
         return True
+
+    def cancel_batch(self, name: str) -> Steps[None]:
+        after = 0
+        while after is not None:
+            response = yield from self.send(Request("POST", f"{_batch_path(name)}/cancel?after={after}"))
+            after = response.json().get("next")

@@ -1,108 +1,145 @@
-"""Submits a job as a row of its flow's outbox, and computes the id that the flow's source will give it."""
+"""Decides whether a submission joins a transaction, and turns it into a row of the flow's outbox."""
 
 import contextlib
-import dataclasses
 import datetime
-import hashlib
 import json
 import re
-import uuid
 from collections.abc import Iterator, Mapping
-from typing import Any, cast
-from urllib.parse import quote
+from typing import Any, NamedTuple
+from urllib.parse import unquote
 
 from ._connection import AsyncConnection, Connection, Steps
-from ._errors import ConfigurationError, InvalidRequest
+from ._errors import ConfigurationError, IdReused, InvalidRequest
 from ._http import Request
-from ._operations import Flow, JobOptions, checked_text, option_headers
-from ._submission import _new_id
+from ._job import is_in_handler, log
+from ._operations import Flow, checked_text
+from ._submission import app_id, request_of, store
 from ._tracing import trace_headers
-from ._transaction import Columns, ainsert, insert, sqlstate_of
+from ._transaction import DEFAULT_OUTBOX, Values, ainsert, current_transaction, insert, sqlstate_of
 
-_REFUSED_OPTIONS = ("unique", "replace", "batch", "timeout")
-_TRACE_ATTRIBUTES = ("traceparent", "tracestate")
+_REFUSED_OPTIONS = ("replace", "batch", "timeout")
+_OPT_OUT = "to submit without the transaction, pass transaction=False"
 _MAX_KEY_BYTES = 256
 _MAX_AHEAD = datetime.timedelta(days=3650)
-_FAULT_OF_SQLSTATE = {"42P01": "does not exist", "42703": "lacks a column", "42804": "has a column of another type"}
+_FAULT_OF_SQLSTATE = {
+    "22P02": "has never been read by a JobSource of this flow",
+    "3F000": "does not exist",
+    "42P01": "does not exist, or lacks its table of flows",
+    "42501": "needs the rights USAGE on its schema, INSERT on itself and SELECT on its table of flows",
+    "42703": "lacks a column",
+    "42804": "has a column of another type",
+}
 
 
-@dataclasses.dataclass(frozen=True)
-class Row:
-    flow: str
-    id: str
-    payload: str
-    content_type: str
+class _Row(NamedTuple):
+    values: Values
+    request: Request
+    """The same submission without a transaction."""
     key: str
-    attributes: Mapping[str, str]
 
-    def job_id(self) -> str:
-        """Must agree with idOf in internal/source."""
-        generation = ""
-        fields = [self.flow, generation, self.id, self.key, self.content_type]
-        for name in sorted(self.attributes.keys() - _TRACE_ATTRIBUTES):
-            fields += [name, self.attributes[name]]
-        text = "".join(f"{len(field.encode())}:{field}" for field in fields) + "." + self.payload
-        return f"{self.flow}|{self.id}|{hashlib.sha256(text.encode()).hexdigest()[:24]}"
-
-    def columns(self) -> Columns:
-        columns = {"id": self.id, "payload": self.payload, "content_type": self.content_type, "key": self.key or None}
-        return columns | {"attributes": json.dumps(self.attributes)}
+    @property
+    def job_id(self) -> str | None:
+        """Is None for a unique call, which the flow may merge into another job."""
+        return None if "Workpulling-Unique" in self.request.headers else app_id(self.key)
 
 
-def submit_in_transaction(
-    flow: Flow, connection: Connection, payload: tuple[bytes, str], type: str | None, options: Mapping[str, Any]
-) -> str:
-    """Returns the job's message id. It uses the connection to the flow only while a test captures that."""
-    row = _row_of(flow.name, payload, type, options)
-    if connection._interceptor():
-        connection.run(_record(flow, row, options))
-    else:
-        with _explaining_table(flow):
-            insert(options["transaction"], flow.outbox, row.columns())
-    return row.job_id()
+class Outbox:
+    """The table of one client, and its default transaction."""
+
+    def __init__(self, flow: Flow, connection: Connection | AsyncConnection, table: str, default: object) -> None:
+        self._flow = flow
+        self._connection = connection
+        self._table = DEFAULT_OUTBOX if table == "workpulling_outbox" else table
+        self._default = default
+
+    def transaction_of(self, options: Mapping[str, Any]) -> object:
+        """Returns the transaction that a call joins, or None."""
+        given = options.get("transaction")
+        if given is not None:
+            return None if given is False else given
+        if self._default is None:
+            return None
+        in_job = is_in_handler()
+        # A captured job runs inside the transaction of its test or its submitter, which is not the job's own.
+        if in_job and self._connection._interceptor():
+            return None
+        return current_transaction(self._default, in_job)
+
+    def refuse_transaction(self, method: str, options: Mapping[str, Any]) -> None:
+        if self.transaction_of(options) is not None:
+            raise TypeError(f"a transaction is for submit, not for {method}; {_OPT_OUT}")
+
+    def submit(
+        self, transaction: object, payload: tuple[bytes, str], type: str | None, options: Mapping[str, Any]
+    ) -> str | None:
+        """Returns the job's id if that is known. It contacts the flow only while a test captures that."""
+        row = _row_of(self._flow.name, payload, type, options)
+        if isinstance(self._connection, Connection) and self._connection._interceptor():
+            self._connection.run(self._record(row))
+        else:
+            with self._explaining_table():
+                insert(transaction, self._table, row.values)
+        return row.job_id
+
+    async def asubmit(
+        self, transaction: object, payload: tuple[bytes, str], type: str | None, options: Mapping[str, Any]
+    ) -> str | None:
+        row = _row_of(self._flow.name, payload, type, options)
+        if isinstance(self._connection, AsyncConnection) and self._connection._interceptor():
+            await self._connection.run(self._record(row))
+        else:
+            with self._explaining_table():
+                await ainsert(transaction, self._table, row.values)
+        return row.job_id
+
+    def _record(self, row: _Row) -> Steps[None]:
+        """Hands the job to a test's capture. The test's transaction may never commit, and may not be PostgreSQL's."""
+        try:
+            yield from store(self._flow, row.request, row.key)
+        except IdReused as error:
+            if error.job_id != row.key:  # from a task that the capture has run
+                raise
+            log.warning("flow %s: the outbox would set this job's row aside: %s", self._flow.name, error)
+
+    @contextlib.contextmanager
+    def _explaining_table(self) -> Iterator[None]:
+        """Leaves other errors as they are, so that the app's own handling of its database applies."""
+        try:
+            yield
+        except Exception as error:
+            if fault := _FAULT_OF_SQLSTATE.get(sqlstate_of(error) or ""):
+                command = f"workpulling outbox {self._flow.name}"
+                advice = f"apply what `{command} --sql` and `{command}` print"
+                raise ConfigurationError(f"the outbox {self._table} {fault}; {advice}") from error
+            raise
 
 
-async def asubmit_in_transaction(
-    flow: Flow, connection: AsyncConnection, payload: tuple[bytes, str], type: str | None, options: Mapping[str, Any]
-) -> str:
-    row = _row_of(flow.name, payload, type, options)
-    if connection._interceptor():
-        await connection.run(_record(flow, row, options))
-    else:
-        with _explaining_table(flow):
-            await ainsert(options["transaction"], flow.outbox, row.columns())
-    return row.job_id()
-
-
-def row_id(given: object) -> str:
-    """Returns a UUID of version 7, or derives one of version 8. The table's own default has version 4."""
-    if given is None:
-        return str(uuid.UUID(_new_id()))
-    digits = hashlib.sha256(checked_text("id", str(given)).encode()).hexdigest()
-    return str(uuid.UUID(f"{digits[:12]}8{digits[13:16]}8{digits[17:32]}"))
-
-
-def _row_of(flow: str, payload: tuple[bytes, str], type: str | None, given: Mapping[str, Any]) -> Row:
+def _row_of(flow: str, payload: tuple[bytes, str], type: str | None, given: Mapping[str, Any]) -> _Row:
     """Checks what the intake would. A failed INSERT aborts the transaction, and a faulty row would never run."""
     options = {name: value for name, value in given.items() if value is not None and value is not False}
     if refused := options.keys() & _REFUSED_OPTIONS:
-        raise TypeError(f"transaction cannot be combined with {min(refused)}")
+        raise TypeError(f"transaction cannot be combined with {min(refused)}; {_OPT_OUT}")
     options.pop("transaction", None)
-    id = row_id(options.pop("id", None))
-    key = _checked_key(str(options.pop("key"))) if "key" in options else ""
-    _check_schedule(options)
+    times = _times_of(options)
+    request, key = request_of(payload, type, **options)
+    request = request._replace(options={**request.options, "transaction": given.get("transaction")})
 
-    attributes = {name.lower(): value for name, value in option_headers(cast(JobOptions, options)).items()}
-    attributes |= trace_headers() | {"workpulling-flow": flow}
+    attributes = {name.lower(): value for name, value in request.headers.items()}
+    content_type = checked_text("content_type", attributes.pop("content-type"))
+    job_key = _checked_key(unquote(attributes.pop("workpulling-key"))) if "key" in options else None
     if type is not None:
-        attributes["ce-type"] = checked_text("type", type)
-    body, content_type = payload
-    content_type = checked_text("content_type", options.get("content_type") or content_type)
-    return Row(flow, id, _text_of(body), content_type, key, attributes)
+        attributes["ce-type"] = unquote(attributes.pop("workpulling-type"))
+    # The row can wait in the table, so a duration would count from too late. A unique job takes no time.
+    if "unique" not in options:
+        attributes.pop("workpulling-delay", None)
+        attributes |= {f"workpulling-{name}": time.isoformat() for name, time in times.items()}
+    attributes |= trace_headers() | {"workpulling-flow": flow, "workpulling-id": key}
+    values = {"flow": flow, "payload": _text_of(request.body), "content_type": content_type, "key": job_key}
+    return _Row(values | {"attributes": json.dumps(attributes)}, request, key)
 
 
 def _text_of(body: bytes) -> str:
-    if b"\0" not in body:
+    if body and b"\0" not in body:
         with contextlib.suppress(UnicodeDecodeError):
             return body.decode()
     raise InvalidRequest("the payload of a job in a transaction must be UTF-8 text without NUL")
@@ -114,46 +151,30 @@ def _checked_key(key: str) -> str:
     return key
 
 
-def _check_schedule(options: Mapping[str, Any]) -> None:
+def _times_of(options: Mapping[str, Any]) -> dict[str, datetime.datetime]:
+    """Checks the scheduling options, and returns the job's not-before and expires."""
     if options.get("priority", "normal") not in ("high", "normal", "low"):
         raise InvalidRequest("the option priority must be high, normal or low")
     if "delay" in options and "not_before" in options:
         raise InvalidRequest("the options delay and not_before exclude each other")
-    ahead = {name: _seconds_ahead(name, options[name]) for name in options.keys() & {"delay", "not_before", "expires"}}
-    start = ahead.get("delay", ahead.get("not_before", 0))
+    now = datetime.datetime.now(datetime.UTC)
+    names = {"delay": "not-before", "not_before": "not-before", "expires": "expires"}
+    times = {names[name]: _time_of(name, options[name], now) for name in options.keys() & names}
     # As in a direct submission, an expiry time that has passed is valid for a job without a start.
-    is_only_a_time = isinstance(options.get("expires"), datetime.datetime) and len(ahead) == 1
-    if "expires" in ahead and ahead["expires"] <= start and not is_only_a_time:
+    is_only_a_time = isinstance(options.get("expires"), datetime.datetime) and len(times) == 1
+    start = datetime.datetime(1971, 1, 1, tzinfo=datetime.UTC) if is_only_a_time else times.get("not-before", now)
+    if "expires" in times and times["expires"] <= start:
         raise InvalidRequest("the option expires must be later than the job's start")
+    return times
 
 
-def _seconds_ahead(name: str, value: object) -> float:
+def _time_of(name: str, value: object, now: datetime.datetime) -> datetime.datetime:
     if isinstance(value, datetime.datetime) and name != "delay":
-        seconds = (value.astimezone(datetime.UTC) - datetime.datetime.now(datetime.UTC)).total_seconds()
+        seconds = (value.astimezone(datetime.UTC) - now).total_seconds()
     elif isinstance(value, datetime.timedelta | int | float) and name != "not_before":
         seconds = max(0, value.total_seconds() if isinstance(value, datetime.timedelta) else value)
     else:
         raise InvalidRequest(f"the option {name} cannot be a {type(value).__name__}")
     if seconds > _MAX_AHEAD.total_seconds():
         raise InvalidRequest(f"the option {name} must be at most {_MAX_AHEAD.days} days ahead")
-    return seconds
-
-
-def _record(flow: Flow, row: Row, options: Mapping[str, object]) -> Steps[None]:
-    """Hands the job to a test's capture. The test's transaction may never commit, and may not be PostgreSQL's."""
-    headers = {"Idempotency-Key": row.job_id(), "Content-Type": row.content_type, **trace_headers()}
-    if "ce-type" in row.attributes:
-        headers["Workpulling-Type"] = quote(row.attributes["ce-type"], safe="")
-    yield from flow.send(Request("POST", "jobs", headers, row.payload.encode(), options=options))
-
-
-@contextlib.contextmanager
-def _explaining_table(flow: Flow) -> Iterator[None]:
-    """Leaves other errors as they are, so that the app's own handling of its database applies."""
-    try:
-        yield
-    except Exception as error:
-        if fault := _FAULT_OF_SQLSTATE.get(sqlstate_of(error) or ""):
-            advice = f"`workpulling outbox {flow.name}` prints the table and its source"
-            raise ConfigurationError(f"the outbox table {flow.outbox} {fault}; {advice}") from error
-        raise
+    return now + datetime.timedelta(seconds=seconds)

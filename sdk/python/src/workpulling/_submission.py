@@ -1,5 +1,6 @@
 """Submits one job."""
 
+import hashlib
 import re
 import time
 import uuid
@@ -18,6 +19,8 @@ from ._warning import UNSUCCESSFUL_STATES, describe_ended_job
 
 _UNIQUE_ADVICE = "to run a task after the last of several changes, use the option unique instead of id and replace"
 _MAX_UNIQUE_NAME_BYTES = 256
+_MAX_ID_BYTES = 256
+APP_OWNER = "%app"
 _FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
 """Matches the start of the full id of a job that an SDK has submitted, by itself or as a member of a batch."""
 
@@ -32,8 +35,7 @@ class _Receipt(NamedTuple):
     """An earlier request of the same call may have stored the job."""
 
 
-def submit(
-    flow: Flow,
+def request_of(
     payload: tuple[bytes, str],
     type: str | None,
     /,
@@ -42,8 +44,8 @@ def submit(
     timeout: float | None = None,
     unique: bool | str | None = None,
     **options: Unpack[JobOptions],
-) -> Steps[str]:
-    """Takes a body with its content type, and returns the job's message id."""
+) -> tuple[Request, str]:
+    """Takes a body with its content type, and returns the submission and its idempotency key."""
     deadline = None if timeout is None else time.monotonic() + timeout
     body, content_type = payload
     headers = option_headers(options) | {"Content-Type": options.get("content_type") or content_type}
@@ -57,11 +59,16 @@ def submit(
     if unique is not None and unique is not False:
         _check_unique_options(given)
         headers["Workpulling-Unique"] = _unique_header(unique)
-    request = Request("POST", "jobs", headers, body, deadline=deadline, options=given)
-
     key = _new_id() if id is None else checked_text("id", str(id))
-    receipt = yield from (_replace if options.get("replace") else _store)(flow, request, key)
-    if id is not None and not receipt.is_new:
+    return Request("POST", "jobs", headers, body, deadline=deadline, options=given), key
+
+
+def submit(flow: Flow, payload: tuple[bytes, str], type: str | None, options: Mapping[str, Any]) -> Steps[str]:
+    """Returns the job's message id."""
+    request, key = request_of(payload, type, **{name: options[name] for name in options if name != "transaction"})
+    batch = options.get("batch")
+    receipt = yield from (_replace if options.get("replace") else store)(flow, request, key)
+    if options.get("id") is not None and not receipt.is_new:
         is_repeat_expected = receipt.is_resent or batch is not None or _caller_has_run_before()
         if is_repeat_expected:
             flow.ended_jobs.report(key, receipt.state, batch)
@@ -118,7 +125,16 @@ def _new_id() -> str:
     return f"{milliseconds:012x}7{uuid.uuid4().hex[13:]}"
 
 
-def _store(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
+def app_id(key: str) -> str:
+    """Returns the message id for a key of the flow's app. It must agree with jobid.OfApp."""
+    if key.startswith("|"):
+        key = f"|{APP_OWNER}|{key}"
+    elif len(key.encode()) <= _MAX_ID_BYTES:
+        return key
+    return f"|sha256|{hashlib.sha256(key.encode()).hexdigest()}"
+
+
+def store(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
     request = request._replace(headers={**request.headers, "Idempotency-Key": key, **trace_headers()}, repeats=True)
     response, is_resent = yield from flow.exchange(request, key, request.deadline)
     answer = response.json()
@@ -128,7 +144,7 @@ def _store(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
 def _replace(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
     job = yield from _job_with_full_id(flow, key, request.deadline)
     try:
-        return (yield from _store(flow, request, key) if job is None else _replace_job(flow, request, job))
+        return (yield from store(flow, request, key) if job is None else _replace_job(flow, request, job))
     except IdReused as error:
         raise IdReused(f"{error}; {_UNIQUE_ADVICE}", problem=error.problem, job_id=key) from None
 
@@ -158,7 +174,7 @@ def _replace_job(flow: Flow, request: Request, job: Mapping[str, Any]) -> Steps[
     headers["Content-Type"] = "application/cloudevents+json"
     headers["Workpulling-Replace-Job"] = f"{job['sequence']},{quote(id, safe='')}"
     try:
-        return (yield from _store(flow, request._replace(headers=headers, body=event), id))
+        return (yield from store(flow, request._replace(headers=headers, body=event), id))
     except InvalidRequest as error:
         if error.problem != "already-finished":
             raise

@@ -31,9 +31,10 @@ from ._job import DEFAULT_TYPE, Job, log, running
 from ._limits import Duration, limits_of
 from ._main_module import make_importable, other_copies
 from ._map import BatchRun
-from ._operations import DEFAULT_OUTBOX, JobOptions, option_headers
+from ._operations import JobOptions, option_headers
 from ._task_codec import TaskCodec, UnknownArgument
 from ._task_table import Declaration, declaration_of
+from ._transaction import DEFAULT_OUTBOX
 from ._worker import Route, Startup, _Service, process_of
 
 P = ParamSpec("P")
@@ -91,18 +92,15 @@ class Task(Generic[P, R, Returned]):
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
         """Returns once the job is stored. It raises TypeError if an argument would not arrive equal."""
         payload = self._codec.encode_call(args, kwargs)
-        return self.job(self._app.client._submit(payload, self.name, self._options))
+        return self._app.client._submit(payload, self.name, self._options, self._codec.load_result)
 
     async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncJobHandle[R]:
         """Is submit for asyncio."""
         payload = self._codec.encode_call(args, kwargs)
-        return self.ajob(await self._app.async_client._submit(payload, self.name, self._options))
+        return await self._app.async_client._submit(payload, self.name, self._options, self._codec.load_result)
 
     def job(self, id: str) -> JobHandle[R]:
-        """Returns the handle of an earlier job of this task, by its handle's id or by the id that you gave it.
-
-        A job that was submitted in a transaction is found only by its handle's id.
-        """
+        """Returns the handle of an earlier job of this task, by its handle's id or by the id that you gave it."""
         client = self._app.client
         return JobHandle(id, client._flow, client._connection, self._codec.load_result)
 
@@ -288,7 +286,8 @@ class Task(Generic[P, R, Returned]):
         self, client: Client | AsyncClient, iterables: tuple[Iterable[object], ...], resume: bool, window: int
     ) -> BatchRun:
         calls = self._calls("map", iterables)
-        options = self._options_for("map", refused={"id", "timeout", "unique", "transaction"})
+        client._outbox.refuse_transaction("map", self._options)
+        options = self._options_for("map", refused={"id", "timeout", "unique"})
         return BatchRun(
             client._flow, calls, options.pop("batch", None), resume, window, options, self.name, self._codec
         )
@@ -302,7 +301,8 @@ class Task(Generic[P, R, Returned]):
         resume: str | None,
     ) -> Steps[str]:
         calls = self._calls("batch", iterables)
-        options = self._options_for("batch", refused={"id", "unique", "transaction", "batch", "replace"})
+        client._outbox.refuse_transaction("batch", self._options)
+        options = self._options_for("batch", refused={"id", "unique", "batch", "replace"})
         timeout = options.pop("timeout", None)
         return fan_out(client._flow, self._codec, calls, options, then, name, resume, timeout)
 
@@ -362,6 +362,7 @@ class App(_Service):
         around: Around | None = None,
         retry_for: float = 120,
         outbox: str = DEFAULT_OUTBOX,
+        transaction: object = None,
         allow_wait_in_job: bool = False,
         **location: Unpack[Location],
     ) -> None:
@@ -369,6 +370,7 @@ class App(_Service):
         if sys._getframe(1).f_globals.get("__name__") == "__main__":
             make_importable()
         options: dict[str, Any] = {"retry_for": retry_for, "outbox": outbox, "allow_wait_in_job": allow_wait_in_job}
+        options["transaction"] = transaction
         self.client = Client(flow, **options, **location)
         """The flow's client, for example to close a batch."""
         self._new_async_client = functools.partial(AsyncClient, flow, **options, **location)

@@ -18,6 +18,7 @@ from ._fan_out import FINAL_STEP_PREFIX
 from ._http import Request, Response
 from ._job import DEFAULT_TYPE
 from ._operations import Phase, State
+from ._submission import APP_OWNER, app_id
 
 _FAILURE_PREFIX = "||failure|"
 _sequences = itertools.count(1)
@@ -44,12 +45,19 @@ class StoredJob:
     members: Mapping[str, "StoredJob"] = dataclasses.field(default_factory=dict)
     """The jobs of the batch whose final step this job is."""
     starts_later: bool = False
+    is_retried: bool = False
+    """A client has asked for the next attempt."""
 
     @property
     def is_blocked(self) -> bool:
         """It is a final step that has not started, and a member has not succeeded or is surplus."""
-        is_untried = self.waits and self.answer is None
+        is_untried = self.waits and self.answer is None and not self.is_retried
         return is_untried and (self.surplus > 0 or any(job.state != "confirmed" for job in self.members.values()))
+
+    @property
+    def followed_batch(self) -> str:
+        """The id of the batch whose final step this job is, if it is one."""
+        return _batch_id(unquote(self.headers.get("Workpulling-After", "")))
 
     @property
     def surplus(self) -> int:
@@ -77,7 +85,8 @@ class StoredJob:
     def phase(self) -> Phase | None:
         if not self.waits:
             return "running" if self.running else None
-        is_later = self.answer or self.is_blocked or self.starts_later
+        backs_off = self.answer and not self.is_retried
+        is_later = backs_off or self.is_blocked or self.starts_later
         return "scheduled" if is_later else "runnable"
 
     def status(self) -> dict[str, Any]:
@@ -110,12 +119,12 @@ class MemoryIntake:
 
     def awaited(self, request: Request) -> StoredJob | None:
         """Returns the job whose end the request waits for."""
-        return self._jobs.get(_parts(request)[1]) if request.long else None
+        return self._jobs.get(self._parts(request)[1]) if request.long else None
 
     def answer(self, request: Request) -> Response:
         query = dict(parse_qsl(request.path.partition("?")[2]))
         with self._lock:
-            match request.method, *_parts(request):
+            match request.method, *self._parts(request):
                 case "POST", "jobs":
                     return self._submit(request)
                 case "GET", "jobs":
@@ -126,6 +135,8 @@ class MemoryIntake:
                     return _result(self._jobs[id])
                 case "DELETE", "jobs", id if id in self._jobs:
                     return _cancel(self._jobs[id])
+                case "POST", "jobs", id, "retry" if id in self._jobs:
+                    return _retry(self._jobs[id])
                 case "POST", "batches", name, "close":
                     self._close(name)
                     return self._batch(name)
@@ -140,9 +151,9 @@ class MemoryIntake:
                 case "GET", "batches", name, "results" if name in self._batches:
                     return _results(list(self._batches[name].values()), int(query["after"]), int(query["limit"]))
                 case "GET", "status":
-                    counts = collections.Counter(job.phase or job.state for job in self._jobs.values())
-                    phases: list[Phase] = ["scheduled", "blocked", "runnable", "running"]
-                    return _ok({"counts": {"deadLetters": counts["dead-lettered"]} | {p: counts[p] for p in phases}})
+                    return _ok({"counts": self._counts({})})
+                case "GET", "counts":
+                    return _ok(self._counts(query))
         return _problem(404, "not-found", f"the test has captured nothing for {unquote(request.path)}")
 
     def is_superseded(self, job: StoredJob) -> bool:
@@ -163,6 +174,21 @@ class MemoryIntake:
             self._store(job)
         return job
 
+    def _parts(self, request: Request) -> list[str]:
+        """Returns the path, with the full id of its job or batch."""
+        parts = [unquote(part) for part in request.path.partition("?")[0].split("/")]
+        match parts:
+            case "jobs", id, *_ if id not in self._jobs:
+                parts[1] = app_id(id)
+            case "batches", name, *_:
+                parts[1] = _batch_id(name)
+        return parts
+
+    def _counts(self, query: Mapping[str, str]) -> dict[str, int]:
+        counts = collections.Counter(job.phase or job.state for job in self._jobs.values() if _matches(job, query))
+        phases: list[Phase] = ["scheduled", "blocked", "runnable", "running"]
+        return {"deadLetters": counts["dead-lettered"]} | {phase: counts[phase] for phase in phases}
+
     def _unfinished_namesakes(self, job: StoredJob) -> list[StoredJob]:
         if (name := job.unique_name) is None:
             return []
@@ -181,6 +207,8 @@ class MemoryIntake:
     def _submit(self, request: Request) -> Response:
         headers = request.headers
         options = {name: value for name, value in request.options.items() if value is not None}
+        if "|" in unquote(headers.get("Workpulling-Batch", "")):
+            return _problem(400, "invalid", "the name of a batch can have no |")
 
         def store(id: str, type: str, body: bytes, content_type: str) -> Response:
             job = StoredJob(self._flow, id, type, body, content_type, options, headers)
@@ -200,7 +228,7 @@ class MemoryIntake:
             return store_event(earlier.id, json.loads(request.body))
         if key := headers.get("Idempotency-Key") or headers.get("Ce-Id"):
             type = unquote(headers.get("Workpulling-Type") or headers.get("Ce-Type", DEFAULT_TYPE))
-            return store(key, type, request.body, headers["Content-Type"])
+            return store(app_id(key), type, request.body, headers["Content-Type"])
         answers = []
         for event in json.loads(request.body):
             id = f"{event['source']}|{event['id']}"
@@ -222,13 +250,13 @@ class MemoryIntake:
         return self._store(job)
 
     def _store(self, job: StoredJob) -> Response:
-        batch = unquote(job.headers.get("Workpulling-Batch", ""))
+        batch = _batch_id(unquote(job.headers.get("Workpulling-Batch", "")))
         member = self._batches.get(batch, {}).get(job.id)
         if member and "Workpulling-Fan-Out" in job.headers:
             return _repeat(member)
         if not member and FINAL_STEP_PREFIX + batch in self._jobs:
             return _problem(409, "batch-sealed", f"the batch {batch} already has its final step")
-        if followed := unquote(job.headers.get("Workpulling-After", "")):
+        if followed := job.followed_batch:
             self._close(followed)
             job.id = FINAL_STEP_PREFIX + followed
             job.members = self._batches[followed]
@@ -249,8 +277,8 @@ class MemoryIntake:
         return _ok({"id": job.id, "new": True})
 
 
-def _parts(request: Request) -> list[str]:
-    return [unquote(part) for part in request.path.partition("?")[0].split("/")]
+def _batch_id(name: str) -> str:
+    return name if not name or "|" in name else f"{APP_OWNER}|{name}"
 
 
 def _matches(job: StoredJob, query: Mapping[str, str]) -> bool:
@@ -267,6 +295,18 @@ def _cancel(job: StoredJob) -> Response:
     if job.state not in ("stored", "cancelled"):
         return _problem(409, "already-finished", f"the job {job.id} has finished")
     job.state = "cancelled"
+    return _ok({})
+
+
+def _retry(job: StoredJob) -> Response:
+    if job.state not in ("stored", "dead-lettered"):
+        return _problem(409, "already-finished", f"the job {job.id} has finished")
+    is_held = job.is_blocked and all(member.state != "stored" for member in job.members.values())
+    if job.state == "dead-lettered" or is_held:
+        job.state = "stored"
+        job.failures = 0
+        job.starts_later = False
+        job.is_retried = True
     return _ok({})
 
 

@@ -1,54 +1,85 @@
 """Inserts a row in the app's PostgreSQL transaction, through whichever library the app has loaded."""
 
+import importlib
 import sys
 from collections.abc import Mapping
 from typing import Any
 
 from ._errors import ConfigurationError
 
-Columns = Mapping[str, str | None]
-"""The values of a row by the names of its columns."""
+Values = Mapping[str, str | None]
+"""The values of the INSERT by the names of its placeholders."""
 
+DEFAULT_OUTBOX = "workpulling_outbox.jobs"
 _DJANGO = {"django.ConnectionProxy", "django.BaseDatabaseWrapper"}
 _CURSORS = {"psycopg.Cursor", "psycopg.AsyncCursor", "psycopg2.cursor"}
 _SCOPED_SESSIONS = {"sqlalchemy.scoped_session", "sqlalchemy.async_scoped_session"}
 _PLAIN = {"psycopg.Connection", "psycopg2.connection", "sqlalchemy.Connection", "sqlalchemy.Session", *_DJANGO}
 _ASYNC = {"psycopg.AsyncConnection", "sqlalchemy.AsyncConnection", "sqlalchemy.AsyncSession"}
-# With the cast, a payload column of another type refuses the row, instead of changing the payload and so the job's id.
+_PER_CALLER = {"django.ConnectionProxy", *_SCOPED_SESSIONS}
+_SESSION_MAKERS = {"sqlalchemy.sessionmaker", "sqlalchemy.async_sessionmaker"}
+# Django, psycopg and SQLAlchemy set one of these inside a `with` block that ends its transaction.
+_BLOCK_ATTRIBUTES = ("in_atomic_block", "_num_transactions", "_trans_context_manager")
+# The id's cast fails unless a source has registered the flow. The payload's refuses a column that would change it.
 _INSERT = (
-    "INSERT INTO {table} (id, payload, content_type, key, attributes) VALUES "
-    "(CAST({id} AS uuid), CAST({payload} AS text), {content_type}, {key}, CAST({attributes} AS jsonb))"
+    "INSERT INTO {table} (id, payload, content_type, key, attributes) VALUES (CAST(coalesce("
+    "(SELECT CAST(gen_random_uuid() AS text) FROM {registry} WHERE name = CAST({flow} AS text)), "
+    "'no JobSource reads this outbox for the flow ' || CAST({flow} AS text)) AS uuid), "
+    "CAST({payload} AS text), {content_type}, {key}, CAST({attributes} AS jsonb))"
 )
 
 
-def insert(transaction: object, table: str, columns: Columns) -> None:
+def current_transaction(default: Any, in_job: bool) -> object:
+    """Returns the connection that a client's default stands for at this call, or None."""
+    kinds = _kinds(default)
+    if kinds & _SESSION_MAKERS or isinstance(default, type):
+        raise TypeError("nothing would commit a new session; pass a scoped_session, or a function that returns yours")
+    is_function = callable(default) and not kinds & (_PER_CALLER | _PLAIN | _ASYNC)
+    transaction = default() if is_function else default
+    if not in_job:
+        return transaction
+    # A job would succeed without a commit, and the rollback of another job would undo a shared connection's rows.
+    is_own = is_function or kinds & _PER_CALLER
+    return transaction if is_own and _is_in_block(transaction) else None
+
+
+def _is_in_block(transaction: object) -> bool:
+    connection = _unwrapped(transaction)
+    for name in ("sync_session", "sync_connection"):
+        connection = getattr(connection, name, connection)
+    return any(getattr(connection, name, None) for name in _BLOCK_ATTRIBUTES)
+
+
+def insert(transaction: object, table: str, values: Values) -> None:
     connection = _connection_of(transaction, is_async=False)
     if "sqlalchemy.Session" in _kinds(connection):
         connection = connection.connection()
     kinds = _kinds(connection)
     if "sqlalchemy.Connection" in kinds:
         _check_database(connection.dialect.name)
-        names = {name: f":{name}" for name in columns}
-        statement = _INSERT.format(table=_quoted(table).replace(":", r"\:"), **names)
-        connection.execute(sys.modules["sqlalchemy"].text(statement), columns)
+        statement = _statement(table.replace(":", r"\:"), {name: f":{name}" for name in values})
+        connection.execute(sys.modules["sqlalchemy"].text(statement), values)
     elif "psycopg.Connection" in kinds:
         # The connection's own cursors may expect other placeholders, and a pooler may not know a prepared statement.
         with sys.modules["psycopg"].Cursor(connection) as cursor:
-            cursor.execute(_percent_statement(table, columns), columns, prepare=False)
+            cursor.execute(_percent_statement(table, values), values, prepare=False)
     else:
         if kinds & _DJANGO:
             _check_database(connection.vendor)
         with connection.cursor() as cursor:
-            cursor.execute(_percent_statement(table, columns), columns)
+            cursor.execute(_percent_statement(table, values), values)
 
 
-async def ainsert(transaction: object, table: str, columns: Columns) -> None:
+async def ainsert(transaction: object, table: str, values: Values) -> None:
+    if "django.ConnectionProxy" in _kinds(transaction):  # on the thread that the ORM's async methods use
+        await importlib.import_module("asgiref.sync").sync_to_async(insert)(transaction, table, values)
+        return
     connection = _connection_of(transaction, is_async=True)
     if "psycopg.AsyncConnection" in _kinds(connection):
         async with sys.modules["psycopg"].AsyncCursor(connection) as cursor:
-            await cursor.execute(_percent_statement(table, columns), columns, prepare=False)
+            await cursor.execute(_percent_statement(table, values), values, prepare=False)
     else:
-        await connection.run_sync(insert, table, columns)
+        await connection.run_sync(insert, table, values)
 
 
 def sqlstate_of(error: BaseException) -> str | None:
@@ -66,16 +97,18 @@ def _kinds(value: object) -> set[str]:
     return {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in value.__class__.__mro__}
 
 
-def _connection_of(transaction: Any, is_async: bool) -> Any:
-    """Returns a connection or a session of a known kind. Others, such as a pool, could commit the row on their own."""
-    connection, kinds = transaction, _kinds(transaction)
+def _unwrapped(transaction: Any) -> Any:
+    kinds = _kinds(transaction)
     if kinds & _SCOPED_SESSIONS:
-        connection = transaction()
-    elif kinds & _CURSORS:  # a statement on the cursor itself would discard its rows
-        connection = transaction.connection
-    elif "django.CursorWrapper" in kinds:
-        connection = transaction.db
+        return transaction()
+    if kinds & _CURSORS:  # a statement on the cursor itself would discard its rows
+        return transaction.connection
+    return transaction.db if "django.CursorWrapper" in kinds else transaction
 
+
+def _connection_of(transaction: object, is_async: bool) -> Any:
+    """Returns a connection or a session of a known kind. Others, such as a pool, could commit the row on their own."""
+    connection = _unwrapped(transaction)
     kinds = _kinds(connection)
     name = f"{transaction.__class__.__module__}.{transaction.__class__.__name__}"
     if is_async and kinds & _PLAIN:
@@ -98,8 +131,13 @@ def _check_database(name: str) -> None:
         )
 
 
-def _percent_statement(table: str, columns: Columns) -> str:
-    return _INSERT.format(table=_quoted(table).replace("%", "%%"), **{name: f"%({name})s" for name in columns})
+def _percent_statement(table: str, values: Values) -> str:
+    return _statement(table.replace("%", "%%"), {name: f"%({name})s" for name in values})
+
+
+def _statement(table: str, placeholders: Mapping[str, str]) -> str:
+    registry = "workpulling_outbox.flows" if table == DEFAULT_OUTBOX else f"{table}_flows"
+    return _INSERT.format(table=_quoted(table), registry=_quoted(registry), **placeholders)
 
 
 def _quoted(table: str) -> str:

@@ -88,7 +88,7 @@ class _RecordedJob(Job):
                 LIMITED: "true",
             }
             | {name: stored.headers[name] for name in _DELIVERED_HEADERS if name in stored.headers}
-            | ({"ce-workpullingafter": after} if (after := stored.headers.get("Workpulling-After")) else {})
+            | ({"ce-workpullingafter": quote(batch)} if (batch := stored.followed_batch) else {})
         )
         self.checkpoint = json.loads(encode_checkpoint(options.get("checkpoint")))
         self.last_attempt = options.get("last_attempt", False)
@@ -168,8 +168,11 @@ class CapturedJob:
     async def _attempt(self, runner: PlainRunner, options: _Options) -> Outcome:
         self._stored.running = True
         self._submitted = []
-        if self._failure_job and self._failure_job._stored.waits:  # the test retries, so the failure was not final
+        if self._stored.is_retried:  # the job has been a dead letter, so its failure job stays
+            self._failure_job = None
+        elif self._failure_job and self._failure_job._stored.waits:  # the test retries, so the failure was not final
             self._failure_job._stored.state = "cancelled"
+        self._stored.is_retried = False
         try:
             job = _RecordedJob(self._stored, {"checkpoint": self.outcome and self.outcome.checkpoint, **options})
             async with self._session.turns.take(self.id, self._groups()):
@@ -286,7 +289,7 @@ class _Session:
         while has_run:  # a job can submit others, and release a final step that precedes it
             has_run = False
             for job in list(self._jobs.values()):
-                is_due = job not in outcomes and (also_delayed or job.outcome is None)
+                is_due = job not in outcomes and (also_delayed or job.outcome is None or job._stored.is_retried)
                 if is_due and job._service is not None and self._claim(job):
                     has_run = True
                     outcomes[job] = await job._attempt(runner, {})
