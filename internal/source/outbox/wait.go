@@ -15,7 +15,7 @@ import (
 // the app's commits, and does not work through a transaction pooler.
 const (
 	// waitAfter is the idle time from which polls would be rarer than the checks of a wait.
-	waitAfter = 40 * time.Millisecond
+	waitAfter = 80 * time.Millisecond
 	// A wait lasts twice the idle time so far, but at least minWait, because Depth is stale until it ends.
 	minWait = time.Second
 	// retryWaitAfter is how long a reader polls after the server has refused a wait.
@@ -38,7 +38,7 @@ BEGIN
 		earlier := took;
 		took := clock_timestamp() - now();
 		COMMIT;
-		PERFORM pg_sleep(extract(epoch FROM greatest('10 ms', least(50 * took, 50 * earlier, stop - clock_timestamp()))));
+		PERFORM pg_sleep(extract(epoch FROM greatest('20 ms', least(50 * took, 50 * earlier, stop - clock_timestamp()))));
 		COMMIT;
 	END LOOP;
 END
