@@ -180,6 +180,7 @@ type ReadAheadSpec struct {
 	// without workers. Priorities, turns and cancelling apply only to jobs in the flow.
 	// Jobs that wait for a time or a key do not count, and the source fills at most half
 	// of the flow's spec.backlog in this way. Absent means about two jobs for each slot.
+	// For an outbox, all jobs of the flow count.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1
@@ -188,7 +189,7 @@ type ReadAheadSpec struct {
 
 	// maxJobs is the most unfinished jobs and dead letters of this source that the
 	// flow holds. Further messages stay at the broker. Set it well above the slots of
-	// the flow's pools. Absent means no limit.
+	// the flow's pools. Absent means no limit. For an outbox, all jobs of the flow count.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1

@@ -39,6 +39,7 @@ func TestPostgreSQLOutboxOfAnApp(t *testing.T) {
 		"MergesUniqueRows":                outboxMergesUniqueRows,
 		"IsSharedByFlows":                 outboxIsSharedByFlows,
 		"MovesWhileItIsRead":              outboxMovesWhileItIsRead,
+		"PrefersATableThatWasNotMoved":    outboxPrefersATableThatWasNotMoved,
 		"NeedsAProducerThatKnowsTheApp":   outboxNeedsAProducerThatKnowsTheApp,
 		"WaitsInTheServer":                outboxWaitsInTheServer,
 		"IsMissedByItsFlow":               outboxIsMissedByItsFlow,
@@ -262,6 +263,15 @@ func outboxMovesWhileItIsRead(t *testing.T, server *postgreSQL) {
 	b.checkPayloads("before", "through the view", "new")
 }
 
+func outboxPrefersATableThatWasNotMoved(t *testing.T, server *postgreSQL) {
+	b := newAppBed(t, server, false, outbox.SQL("", "")+tableOf07)
+	b.exec("INSERT INTO workpulling_outbox (payload) VALUES ('old')")
+	b.startAll()
+	b.checkPayloads("old")
+	b.until("a warning", func() bool { return strings.Contains(b.status().GetUnappliedCause(), "exists too") })
+	b.awaitText("SELECT count(*)::text FROM workpulling_outbox.flows", "0")
+}
+
 func outboxNeedsAProducerThatKnowsTheApp(t *testing.T, server *postgreSQL) {
 	b := newAppBed(t, server, false, outbox.SQL("", ""))
 	b.configure(func(d *runtimeconfig.Producer) { d.Sources[0].Outbox = false }) // which gives the grant of 0.7
@@ -269,6 +279,7 @@ func outboxNeedsAProducerThatKnowsTheApp(t *testing.T, server *postgreSQL) {
 	b.exec("INSERT INTO " + outbox.DefaultTable + " (payload) VALUES ('old')")
 	b.startAll()
 	b.until("the cause", func() bool { return strings.Contains(b.status().GetSetAsideMessage(), "needs a producer of 0.8") })
+	b.until("a warning", func() bool { return strings.Contains(b.status().GetUnappliedCause(), "older than 0.8") })
 	b.checkPayloads("old")
 	b.awaitText("SELECT count(*)::text FROM workpulling_outbox.flows", "0")
 	b.configure(func(d *runtimeconfig.Producer) { d.Sources[0].Outbox = true })

@@ -303,7 +303,7 @@ spec:
                     description: maxJobs is the most unfinished jobs and dead letters
                       of this source that the flow holds. Further messages stay at
                       the broker. Set it well above the slots of the flow's pools.
-                      Absent means no limit.
+                      Absent means no limit. For an outbox, all jobs of the flow count.
                     format: int32
                     maximum: 100000000
                     minimum: 1
@@ -314,7 +314,8 @@ spec:
                       and cancelling apply only to jobs in the flow. Jobs that wait
                       for a time or a key do not count, and the source fills at most
                       half of the flow's spec.backlog in this way. Absent means about
-                      two jobs for each slot.
+                      two jobs for each slot. For an outbox, all jobs of the flow
+                      count.
                     format: int32
                     maximum: 100000000
                     minimum: 1

@@ -9,6 +9,13 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
+func TestAFlowThatHasLostItsOutboxWarns(t *testing.T) {
+	problems := Flow{Name: "orders"}.Problems(&protocolv1.FlowStats{State: "Running", QueueAvailable: true, LostOutbox: "2027-01-09"})
+	if len(problems) != 1 || problems[0].Reason != v1alpha1.ReasonOutboxUnread || !strings.Contains(problems[0].Remedy, "workpulling outbox orders") {
+		t.Errorf("the problems are %+v", problems)
+	}
+}
+
 func TestReadAheadIsBlockedOnlyByJobsThatWorkersCannotFinish(t *testing.T) {
 	type jobs = protocolv1.SourceJobs
 	for name, c := range map[string]struct {

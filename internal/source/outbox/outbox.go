@@ -311,7 +311,7 @@ func (r *reader) measure(ctx context.Context) (source.Depth, error) {
 		r.nextCount = time.After(min(r.countCost.backoff(), maxCountBackoff))
 	}
 	depth := source.Depth{Known: true, CountsAside: true, Waiting: r.counted.waiting, Repeated: repeated, SetAside: r.counted.aside}
-	depth.AsideID, depth.AsideReason, depth.Unapplied = r.counted.asideID, r.counted.asideReason, r.unread()
+	depth.AsideID, depth.AsideReason, depth.Unapplied = r.counted.asideID, r.counted.asideReason, r.warning()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.missed++

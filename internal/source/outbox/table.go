@@ -161,13 +161,16 @@ func (r *reader) register(ctx context.Context) error {
 	return classify(err)
 }
 
-// unread warns of a default table that the source does not read.
-func (l location) unread() source.Trouble {
-	if !l.hidesDefault {
-		return source.Trouble{}
+// warning says why the SDKs cannot insert rows for the flow, although the source reads.
+func (r *reader) warning() source.Trouble {
+	switch {
+	case r.hidesDefault:
+		return source.Trouble{
+			Cause:  "it reads " + r.table + ", and not " + DefaultTable + ", which exists too",
+			Remedy: "drop the first once it is empty and no app of 0.7 inserts there",
+		}
+	case r.registry != "" && !r.settings.App:
+		return source.Trouble{Cause: "the flow's producer is older than 0.8, so it cannot take the jobs of newer SDKs", Remedy: "update the flow's producers"}
 	}
-	return source.Trouble{
-		Cause:  "the source reads " + l.table + ", and not " + DefaultTable + ", which exists too",
-		Remedy: "drop the first once it is empty and no app of 0.7 inserts there",
-	}
+	return source.Trouble{}
 }
