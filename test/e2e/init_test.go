@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -19,7 +18,7 @@ const (
 	fanOutImage  = "fanout.invalid/app:test"
 	fanOutSource = `{apiVersion: workpulling.dev/v1alpha1, kind: JobSource, metadata: {name: shop},
   spec: {flow: shop, postgreSQL: {}, credentialsSecretRef: {name: invoices-db}}}`
-	fanOutRow = `INSERT INTO workpulling_outbox (payload, content_type, attributes) VALUES ('{"count": 10}', 'application/json', '{"ce-type": "parent"}')`
+	fanOutRow = `INSERT INTO workpulling_outbox.jobs (payload, content_type, attributes) VALUES ('{"count": 10}', 'application/json', '{"ce-type": "parent"}')`
 	// unconnectedWeb has the account of the workers, a token and the CA.
 	unconnectedWeb = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {selector: {matchLabels: {app: web}},
   template: {metadata: {labels: {app: web}}, spec: {terminationGracePeriodSeconds: 1,
@@ -96,9 +95,8 @@ var _ = Describe("The project of init --tasks", Label("init"), func() {
 		b.wait(ctx, "workerpool/shop", "Ready")
 
 		By("fanning out from a job of an outbox")
-		table, err := os.ReadFile(filepath.Join(root, "internal", "source", "outbox", "table.sql"))
-		Expect(err).NotTo(HaveOccurred())
-		d.exec(ctx, jobs, string(table)+"GRANT ALL ON workpulling_outbox TO "+role+";"+fanOutRow)
+		d.exec(ctx, jobs, cliOutput(ctx, "outbox", "shop", "--sql")+"GRANT USAGE ON SCHEMA workpulling_outbox TO "+role+
+			"; GRANT ALL ON ALL TABLES IN SCHEMA workpulling_outbox TO "+role+";"+fanOutRow)
 		dsn := d.DSN(role, "first")
 		d.secret(ctx, b, dsn)
 		b.change(ctx, "secret/invoices-db", `{"stringData": {"url": "`+dsn+`"}}`) // a source reads this key
