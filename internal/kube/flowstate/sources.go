@@ -34,7 +34,7 @@ func (f Flow) lostOutbox(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonOutboxUnread, "the flow has had no outbox source since "+s.GetLostOutbox(),
-		"add the JobSource of `workpulling outbox "+f.Name+"` again, or delete the flow from the outbox's table of flows; this warning ends after a week").
+		"add the JobSource that \"workpulling outbox "+f.Name+"\" prints, or delete the flow from the outbox's table of flows; this warning ends after a week").
 		Causing("jobs that are submitted in transactions do not run")
 }
 

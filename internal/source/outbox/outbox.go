@@ -205,7 +205,7 @@ func (r *reader) poll(ctx context.Context, limit source.Limit) (messages []sourc
 func (r *reader) checkRow(m source.Message, shared bool) error {
 	switch flow := m.Attributes[flowAttribute]; {
 	case flow != "" && flow != r.flow:
-		return fmt.Errorf("it is meant for the flow %.40q, which is not registered for this table; run the SQL of `workpulling outbox`, and give that flow a JobSource", flow)
+		return fmt.Errorf("it is meant for the flow %.40q, which is not registered for this table; give that flow a JobSource, and the table its registry with \"workpulling outbox FLOW --sql\"", flow)
 	case flow == "" && shared:
 		return fmt.Errorf("it names no flow, and %s lists several; give it the attribute %s, or delete the flows that are gone from that table", r.registry, flowAttribute)
 	case m.Attributes[idAttribute] != "" && !r.settings.App:

@@ -124,7 +124,7 @@ func (r *reader) locate(ctx context.Context) (l location, err error) {
 			named = DefaultTable
 		}
 		return l, source.WithRemedy(fmt.Errorf("%w: the database has no table %s", source.ErrNotFound, named),
-			"create it with the SQL of `workpulling outbox "+r.flow+" --sql`, or correct its name in the JobSource")
+			"create it with the SQL of \"workpulling outbox "+r.flow+" --sql\", or correct its name in the JobSource")
 	} else if err != nil {
 		return l, classify(err)
 	}
