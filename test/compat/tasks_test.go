@@ -4,7 +4,6 @@ package compat
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
