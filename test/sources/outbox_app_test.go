@@ -33,6 +33,7 @@ type appBed struct {
 type texts = map[string]string
 
 func TestPostgreSQLOutboxOfAnApp(t *testing.T) {
+	t.Parallel()
 	runWith(t, startPostgreSQL(t), map[string]func(*testing.T, *postgreSQL){
 		"MakesOneJobOfARowAndADirectCall": outboxMakesOneJobOfARowAndADirectCall,
 		"KeepsAConflictForAPerson":        outboxKeepsAConflictForAPerson,

@@ -116,6 +116,7 @@ func (b *bed) mustOpen() source.Reader {
 }
 
 func TestPostgreSQLOutbox(t *testing.T) {
+	t.Parallel()
 	server := startPostgreSQL(t)
 	const insert = "INSERT INTO " + quotedTable + " (payload) VALUES ($1)"
 	run := func(name string, strict bool, test func(*testing.T, *bed, func(string, ...any))) {
