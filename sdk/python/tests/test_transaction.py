@@ -44,7 +44,7 @@ from django.conf import settings  # noqa: E402
 from django.db.utils import ConnectionHandler  # noqa: E402
 from django.utils.connection import ConnectionProxy  # noqa: E402
 from opentelemetry import trace  # noqa: E402
-from sqlalchemy.orm import Session, sessionmaker  # noqa: E402
+from sqlalchemy.orm import DeclarativeBase, Session, mapped_column, sessionmaker  # noqa: E402
 
 ROOT = Path(__file__).parents[3]
 BINARY = os.environ.get("WP") or ROOT / "bin/workpulling"
@@ -458,14 +458,67 @@ def with_default(transaction):
 def test_a_default_transaction_applies_unless_a_call_opts_out(run, url, kind, as_function):
     transaction, begin, _ = kind
     task = with_default((lambda: transaction) if as_function else transaction)
+    first_write = confirm.options(transaction=transaction)  # psycopg2 does not show its blocks
     with contextlib.suppress(Rollback), begin():
+        first_write.submit("rolled back too")
         rolled_back = task.submit("rolled back")
         direct = task.options(transaction=False).submit("direct")
         raise Rollback
     with begin():
+        first_write.submit("committed too")
         committed = task.submit("committed")
     assert [direct.result(TIMEOUT)["text"], committed.result(TIMEOUT)["text"]] == ["direct", "committed"]
     assert_never_stored(url, rolled_back)
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Order(Base):
+    __tablename__ = "orders_of_a_default"
+    id = mapped_column(sqlalchemy.Integer, primary_key=True)
+
+
+@pytest.mark.parametrize("library", ["psycopg", "psycopg2"])
+def test_a_session_refuses_a_job_that_nothing_would_commit(run, url, library):
+    engine = engine_of(url, library)
+    Order.metadata.create_all(engine)
+    with Session(engine) as session:
+        task = with_default(session)
+        session.add(order := Order())
+        before_the_flush = task.submit("before the flush")
+        session.flush()
+        after_the_flush = task.submit("after the flush")
+        session.commit()
+        with pytest.raises(TypeError, match="has written nothing"):
+            task.submit(f"after the commit of {order.id}")
+        assert session.get(Order, order.id) is order
+    assert [handle.wait(TIMEOUT).state for handle in (before_the_flush, after_the_flush)] == ["confirmed"] * 2
+
+    with Session(engine.execution_options(isolation_level="AUTOCOMMIT")) as session:
+        assert with_default(session).submit("autocommit").wait(TIMEOUT).state == "confirmed"
+
+
+@pytest.mark.parametrize("library", ["psycopg", "Session"])
+def test_async_code_refuses_a_job_that_nothing_would_commit(run, url, library):
+    async def submit():
+        engine = engine_of(url, create=asqlalchemy.create_async_engine)
+        opened = (
+            await psycopg.AsyncConnection.connect(url) if library == "psycopg" else asqlalchemy.AsyncSession(engine)
+        )
+        async with contextlib.aclosing(opened) if library == "Session" else opened:
+            with pytest.raises(TypeError, match="has written nothing"):
+                await with_default(opened).asubmit("lost")
+            async with opened.transaction() if library == "psycopg" else opened.begin_nested():
+                handle = await with_default(opened).asubmit("in a block")
+            await opened.commit()
+        return handle.id
+
+    id = asyncio.run(submit())
+    with psycopg.connect(url) as connection:
+        await_empty_outbox(connection)
+    assert confirm.job(id).wait(TIMEOUT).state == "confirmed"
 
 
 def test_djangos_connection_serves_async_code(run, url):

@@ -78,7 +78,7 @@ class Outbox:
             self._connection.run(self._record(row))
         else:
             with self._explaining_table():
-                insert(transaction, self._table, row.values)
+                insert(transaction, self._table, row.values, is_default="transaction" not in options)
         return row.job_id
 
     async def asubmit(
@@ -89,7 +89,7 @@ class Outbox:
             await self._connection.run(self._record(row))
         else:
             with self._explaining_table():
-                await ainsert(transaction, self._table, row.values)
+                await ainsert(transaction, self._table, row.values, is_default="transaction" not in options)
         return row.job_id
 
     def _record(self, row: _Row) -> Steps[None]:

@@ -22,11 +22,12 @@ _SESSION_MAKERS = {"sqlalchemy.sessionmaker", "sqlalchemy.async_sessionmaker"}
 _BLOCK_ATTRIBUTES = ("in_atomic_block", "_num_transactions", "_trans_context_manager")
 # The id's cast fails unless a source has registered the flow. The payload's refuses a column that would change it.
 _INSERT = (
-    "INSERT INTO {table} (id, payload, content_type, key, attributes) VALUES (CAST(coalesce("
+    "INSERT INTO {table} (id, payload, content_type, key, attributes) SELECT CAST(coalesce("
     "(SELECT CAST(gen_random_uuid() AS text) FROM {registry} WHERE name = CAST({flow} AS text)), "
     "'no JobSource reads this outbox for the flow ' || CAST({flow} AS text)) AS uuid), "
-    "CAST({payload} AS text), {content_type}, {key}, CAST({attributes} AS jsonb))"
+    "CAST({payload} AS text), {content_type}, {key}, CAST({attributes} AS jsonb)"
 )
+_INSERT_AFTER_A_WRITE = _INSERT + " WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
 
 
 def current_transaction(default: Any, in_job: bool) -> object:
@@ -50,36 +51,67 @@ def _is_in_block(transaction: object) -> bool:
     return any(getattr(connection, name, None) for name in _BLOCK_ATTRIBUTES)
 
 
-def insert(transaction: object, table: str, values: Values) -> None:
+def _expects_commit(connection: Any) -> bool:
+    """Reports whether a commit is to follow, whether or not the transaction has written anything yet."""
+    kinds = _kinds(connection)
+    if kinds & _DJANGO or _is_in_block(connection):
+        return True
+    if "sqlalchemy.Session" in kinds:
+        return bool(connection.new or connection.dirty or connection.deleted) or _expects_commit(
+            connection.connection()
+        )
+    driver = connection.connection.dbapi_connection if "sqlalchemy.Connection" in kinds else connection
+    return getattr(driver, "autocommit", False) is True
+
+
+def insert(transaction: object, table: str, values: Values, is_default: bool) -> None:
     connection = _connection_of(transaction, is_async=False)
+    template = _template_for(connection, is_default)
     if "sqlalchemy.Session" in _kinds(connection):
         connection = connection.connection()
     kinds = _kinds(connection)
     if "sqlalchemy.Connection" in kinds:
         _check_database(connection.dialect.name)
-        statement = _statement(table.replace(":", r"\:"), {name: f":{name}" for name in values})
-        connection.execute(sys.modules["sqlalchemy"].text(statement), values)
+        statement = _statement(template, table.replace(":", r"\:"), {name: f":{name}" for name in values})
+        _check_inserted(connection.execute(sys.modules["sqlalchemy"].text(statement), values).rowcount)
     elif "psycopg.Connection" in kinds:
         # The connection's own cursors may expect other placeholders, and a pooler may not know a prepared statement.
         with sys.modules["psycopg"].Cursor(connection) as cursor:
-            cursor.execute(_percent_statement(table, values), values, prepare=False)
+            cursor.execute(_percent_statement(template, table, values), values, prepare=False)
+            _check_inserted(cursor.rowcount)
     else:
         if kinds & _DJANGO:
             _check_database(connection.vendor)
         with connection.cursor() as cursor:
-            cursor.execute(_percent_statement(table, values), values)
+            cursor.execute(_percent_statement(template, table, values), values)
+            _check_inserted(cursor.rowcount)
 
 
-async def ainsert(transaction: object, table: str, values: Values) -> None:
+async def ainsert(transaction: object, table: str, values: Values, is_default: bool) -> None:
     if "django.ConnectionProxy" in _kinds(transaction):  # on the thread that the ORM's async methods use
-        await importlib.import_module("asgiref.sync").sync_to_async(insert)(transaction, table, values)
+        await importlib.import_module("asgiref.sync").sync_to_async(insert)(transaction, table, values, is_default)
         return
     connection = _connection_of(transaction, is_async=True)
     if "psycopg.AsyncConnection" in _kinds(connection):
+        statement = _percent_statement(_template_for(connection, is_default), table, values)
         async with sys.modules["psycopg"].AsyncCursor(connection) as cursor:
-            await cursor.execute(_percent_statement(table, values), values, prepare=False)
+            await cursor.execute(statement, values, prepare=False)
+            _check_inserted(cursor.rowcount)
     else:
-        await connection.run_sync(insert, table, values)
+        await connection.run_sync(insert, table, values, is_default)
+
+
+def _template_for(connection: object, is_default: bool) -> str:
+    """A default joins only a transaction that has a reason to commit. The one after `commit()` has none."""
+    return _INSERT_AFTER_A_WRITE if is_default and not _expects_commit(connection) else _INSERT
+
+
+def _check_inserted(rows: int) -> None:
+    if rows == 0:
+        raise TypeError(
+            "the default transaction has written nothing, so nothing would commit this job; submit after a write "
+            "and before the commit, or pass transaction=False to submit without the transaction"
+        )
 
 
 def sqlstate_of(error: BaseException) -> str | None:
@@ -131,13 +163,13 @@ def _check_database(name: str) -> None:
         )
 
 
-def _percent_statement(table: str, values: Values) -> str:
-    return _statement(table.replace("%", "%%"), {name: f"%({name})s" for name in values})
+def _percent_statement(template: str, table: str, values: Values) -> str:
+    return _statement(template, table.replace("%", "%%"), {name: f"%({name})s" for name in values})
 
 
-def _statement(table: str, placeholders: Mapping[str, str]) -> str:
+def _statement(template: str, table: str, placeholders: Mapping[str, str]) -> str:
     registry = "workpulling_outbox.flows" if table == DEFAULT_OUTBOX else f"{table}_flows"
-    return _INSERT.format(table=_quoted(table), registry=_quoted(registry), **placeholders)
+    return template.format(table=_quoted(table), registry=_quoted(registry), **placeholders)
 
 
 def _quoted(table: str) -> str:
