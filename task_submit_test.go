@@ -134,3 +134,12 @@ func TestATaskThatWaitsForItsOwnFlowIsRejected(t *testing.T) {
 		})
 	}
 }
+
+func TestATaskThatWaitsForARowOfItsOwnOutboxIsRejected(t *testing.T) {
+	outbox := Outbox{Flow: "shop", Client: &Client{jobClient: newRepeatBed(t).jobClient}}
+	parent := NewTask("parent", func(ctx context.Context, _ int) (string, error) {
+		return Handle[string]{ID: "unread", Client: InTx(outbox, new(statements).Exec)}.Result(ctx)
+	})
+	job, _ := parent.Job(1)
+	equal(t, RunJob(t.Context(), Tasks(parent), Delivery{Job: job, Flow: "shop"}).Outcome, "rejected")
+}
