@@ -159,6 +159,8 @@ func (s *Status) place(p flowstate.Problem) {
 	atLimit := p.Reason == v1alpha1.ReasonBacklogFull || p.Reason == v1alpha1.ReasonResultsEvicted || p.Reason == v1alpha1.ReasonLogsDropped
 	ofQueue := condition == v1alpha1.ConditionQueueAvailable && !atLimit
 	switch {
+	case p.Reason == v1alpha1.ReasonOutboxUnread: // it has no condition, and no source to report it
+		s.notices = append(s.notices, p)
 	case condition == "", p.Severity == v1alpha1.SeverityTransient, p.Reason == v1alpha1.ReasonJobsStalled,
 		p.Reason == v1alpha1.ReasonCallbackFailed, p.Reason == v1alpha1.ReasonJobsDeadLettered: // these have their own fields
 	case s.Message == "" && (ofQueue || condition == v1alpha1.ConditionDeliveryFailed || p.Reason == v1alpha1.ReasonJobsDelayed):
