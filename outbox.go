@@ -20,6 +20,7 @@ import (
 	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 // Outbox is the PostgreSQL table from which a JobSource takes a flow's jobs.
@@ -66,6 +67,8 @@ type txSubmitter struct {
 	outbox Outbox
 	isPool bool
 	exec   func(ctx context.Context, query string, args ...any) error
+	// submitted is the job of a Handle, if its caller has chosen the ID.
+	submitted *Job
 }
 
 // outboxInsert fails at the id's cast unless a source has registered the flow. Only PostgreSQL has these
@@ -109,6 +112,20 @@ func quoteTable(name string) string {
 
 // WaitResult implements Submitter.
 func (s txSubmitter) WaitResult(ctx context.Context, id string) (Output, error) {
+	output, err := s.awaitResult(ctx, id)
+	if err != nil || s.submitted == nil || s.submitted.ID != id {
+		return output, err
+	}
+	// The insert could not know whether another job had the ID.
+	job := s.submitted
+	_, err = s.outbox.Client.jobs.CompareJob(ctx, &pb.CompareJobRequest{MessageId: id, Headers: job.Options.addTo(job.Headers), Payload: job.Payload})
+	if err != nil {
+		return Output{}, callError(ctx, err)
+	}
+	return output, nil
+}
+
+func (s txSubmitter) awaitResult(ctx context.Context, id string) (Output, error) {
 	if id == "" {
 		return Output{}, fmt.Errorf("%w: a unique call in a transaction has no handle, because the flow chooses its job "+
 			"after the commit; to follow the job, submit it without a transaction", ErrInvalid)

@@ -29,6 +29,10 @@ func (t Task[In, Out]) Submit(ctx context.Context, to Submitter, in In, options 
 	if job.Options.isUnique() && err == nil {
 		job.ID = receipt.ID
 	}
+	if tx, inTx := to.(txSubmitter); inTx && t.id != "" {
+		tx.submitted = &job
+		to = tx
+	}
 	isRepeatExpected := t.id == "" || receipt.resent || callerHasRunBefore(ctx)
 	if receipt.Verdict == AlreadyDeadLettered && !isRepeatExpected {
 		err = fmt.Errorf("%w: job %q does not run, because its ID is that of a cancelled job or a dead letter; to run it, call Replace", ErrConflict, job.ID)
@@ -94,6 +98,7 @@ type Handle[Out any] struct {
 // waits at least two minutes for an unavailable flow. A result that does not fit Out is ErrNoResult.
 //
 // If Client is from [InTx], it waits until ctx ends, also while the flow is down or does not know the job, as after a rollback.
+// It then returns ErrConflict instead of the result of another job that had the ID first.
 func (h Handle[Out]) Result(ctx context.Context) (out Out, err error) {
 	output, err := h.Client.WaitResult(jobs.WithRetryLimit(ctx, 2*time.Minute), h.ID)
 	if err != nil {

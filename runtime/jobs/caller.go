@@ -15,6 +15,7 @@ type Rights []string
 var (
 	ToGetCapabilities = Rights{transport.VerbCreate, transport.VerbGet}
 	ToReplace         = Rights{transport.VerbCreate}
+	ToCompare         = Rights{transport.VerbCreate}
 	ToSubmitUnique    = Rights{transport.VerbCreate}
 	ToLookUp          = Rights{transport.VerbGet}
 	ToList            = Rights{transport.VerbBrowse}

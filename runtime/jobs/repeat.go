@@ -65,7 +65,7 @@ func (r *repeater) invoke(ctx context.Context, method string, request, response 
 
 func isRepeatable(method string) bool {
 	switch name := path.Base(method); name {
-	case "SubmitUniqueJob", "FanOut", "AddToBatch", "CloseBatch":
+	case "SubmitUniqueJob", "FanOut", "AddToBatch", "CloseBatch", "CompareJob", "CountJobs":
 		return true
 	default:
 		return strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List")

@@ -188,6 +188,18 @@ func (s *Server) RetryJob(ctx context.Context, r *pb.RetryJobRequest) (*pb.Retry
 	return &pb.RetryJobResponse{}, service.RetryJob(ctx, r.GetReason(), r.GetMessageId())
 }
 
+// CompareJob implements pb.JobsServer.
+func (s *Server) CompareJob(ctx context.Context, r *pb.CompareJobRequest) (*pb.CompareJobResponse, error) {
+	service, err := s.admit(ctx, ToCompare)
+	if err != nil {
+		return nil, err
+	}
+	job := protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()}
+	entries := []Entry{{Job: job, Err: cmp.Or(job.Validate(0), s.checkChosenID(service, job.MessageID))}}
+	service.Compare(ctx, entries)
+	return &pb.CompareJobResponse{}, entries[0].Err
+}
+
 // CountJobs implements pb.JobsServer.
 func (s *Server) CountJobs(ctx context.Context, r *pb.CountJobsRequest) (*pb.CountJobsResponse, error) {
 	service, err := s.admit(ctx, ToList)

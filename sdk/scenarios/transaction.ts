@@ -67,6 +67,10 @@ async function submit(connectionString?: string): Promise<void> {
   const ids = await Array.fromAsync(app.client.jobs(), ({ id }) => id);
   assert.deepEqual(ids.sort(), [delayed.id, dated.id, job.id, last.id, merged.id].sort());
 
+  const reused = await order.submit("same id, other input");
+  await assert.rejects(reused.result(), { name: "IdReused" });
+  await transaction.query("DELETE FROM workpulling_outbox.jobs WHERE attributes ->> 'workpulling-id' = $1", [job.id]);
+
   // With the flow up, the wait begins before the commit.
   await transaction.query("BEGIN");
   const open = await confirm.submit("open", { transaction });

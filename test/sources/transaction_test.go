@@ -132,6 +132,11 @@ func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
 			t.Error(diff)
 		}
 	}
+	tx = beginPgx(t, url, outbox)
+	if _, err := submit(tx, echo.WithID("order-17"), "other", workpulling.JobOptions{}).Result(ctx); !errors.Is(err, workpulling.ErrConflict) {
+		t.Errorf("the handle of a reused ID: %v", err)
+	}
+	must(t, tx.rollback())
 	_, err = echo.WithID("order-17").Submit(ctx, client, "same")
 	must(t, err)
 	_, err = echo.Submit(ctx, client, "direct", unique)

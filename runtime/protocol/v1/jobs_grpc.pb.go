@@ -29,6 +29,7 @@ const (
 	Jobs_CancelMatchingJobs_FullMethodName = "/workpulling.v1.Jobs/CancelMatchingJobs"
 	Jobs_RunJob_FullMethodName             = "/workpulling.v1.Jobs/RunJob"
 	Jobs_RetryJob_FullMethodName           = "/workpulling.v1.Jobs/RetryJob"
+	Jobs_CompareJob_FullMethodName         = "/workpulling.v1.Jobs/CompareJob"
 	Jobs_CountJobs_FullMethodName          = "/workpulling.v1.Jobs/CountJobs"
 )
 
@@ -60,6 +61,8 @@ type JobsClient interface {
 	RunJob(ctx context.Context, in *RunJobRequest, opts ...grpc.CallOption) (*RunJobResponse, error)
 	// RetryJob needs update, or create for the caller's own job. It redrives a dead letter, or ends a back-off.
 	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*RetryJobResponse, error)
+	// CompareJob needs create, and stores nothing. It fails if the job with the id has succeeded with other content.
+	CompareJob(ctx context.Context, in *CompareJobRequest, opts ...grpc.CallOption) (*CompareJobResponse, error)
 	// CountJobs needs browse.
 	CountJobs(ctx context.Context, in *CountJobsRequest, opts ...grpc.CallOption) (*CountJobsResponse, error)
 }
@@ -172,6 +175,16 @@ func (c *jobsClient) RetryJob(ctx context.Context, in *RetryJobRequest, opts ...
 	return out, nil
 }
 
+func (c *jobsClient) CompareJob(ctx context.Context, in *CompareJobRequest, opts ...grpc.CallOption) (*CompareJobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CompareJobResponse)
+	err := c.cc.Invoke(ctx, Jobs_CompareJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *jobsClient) CountJobs(ctx context.Context, in *CountJobsRequest, opts ...grpc.CallOption) (*CountJobsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CountJobsResponse)
@@ -210,6 +223,8 @@ type JobsServer interface {
 	RunJob(context.Context, *RunJobRequest) (*RunJobResponse, error)
 	// RetryJob needs update, or create for the caller's own job. It redrives a dead letter, or ends a back-off.
 	RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error)
+	// CompareJob needs create, and stores nothing. It fails if the job with the id has succeeded with other content.
+	CompareJob(context.Context, *CompareJobRequest) (*CompareJobResponse, error)
 	// CountJobs needs browse.
 	CountJobs(context.Context, *CountJobsRequest) (*CountJobsResponse, error)
 	mustEmbedUnimplementedJobsServer()
@@ -251,6 +266,9 @@ func (UnimplementedJobsServer) RunJob(context.Context, *RunJobRequest) (*RunJobR
 }
 func (UnimplementedJobsServer) RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryJob not implemented")
+}
+func (UnimplementedJobsServer) CompareJob(context.Context, *CompareJobRequest) (*CompareJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CompareJob not implemented")
 }
 func (UnimplementedJobsServer) CountJobs(context.Context, *CountJobsRequest) (*CountJobsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CountJobs not implemented")
@@ -456,6 +474,24 @@ func _Jobs_RetryJob_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Jobs_CompareJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CompareJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobsServer).CompareJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Jobs_CompareJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobsServer).CompareJob(ctx, req.(*CompareJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Jobs_CountJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CountJobsRequest)
 	if err := dec(in); err != nil {
@@ -520,6 +556,10 @@ var Jobs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RetryJob",
 			Handler:    _Jobs_RetryJob_Handler,
+		},
+		{
+			MethodName: "CompareJob",
+			Handler:    _Jobs_CompareJob_Handler,
 		},
 		{
 			MethodName: "CountJobs",

@@ -24,6 +24,7 @@ from workpulling import (
     AsyncJobHandle,
     Client,
     ConfigurationError,
+    IdReused,
     InvalidRequest,
     NotFinished,
     NotFound,
@@ -313,6 +314,25 @@ def test_a_call_is_one_job_with_and_without_a_transaction(run, connection, id, r
     assert len(list(app.client.jobs(key=f"{TEXT}{hash(id)}", state="confirmed"))) == 1
     with capture(app):
         assert task.submit(TEXT).id == handles[0].id
+
+
+def test_a_handle_never_returns_the_result_of_another_call(run, connection):
+    task = confirm.options(id="reused", transaction=connection)
+    first = task.submit("first")
+    second = task.submit("second")
+    connection.commit()
+    assert first.result(TIMEOUT)["text"] == "first"
+    for read in (second.result, second.wait):
+        with pytest.raises(IdReused, match="other content"):
+            read(TIMEOUT)
+
+    last = confirm.options(transaction=connection).submit("last")
+    connection.commit()
+    last.wait(TIMEOUT)
+    assert connection.execute(
+        "DELETE FROM workpulling_outbox.jobs WHERE attributes ->> 'workpulling-id' = 'reused'"
+    ).rowcount
+    connection.commit()
 
 
 def await_empty_outbox(connection):

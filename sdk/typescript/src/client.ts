@@ -89,15 +89,16 @@ const notArrived = (id: string): string =>
 /** A submitted job. Until the flow has taken the job of a transaction, status, cancel and retry throw NotFound. */
 export class JobHandle<Result = unknown> {
   readonly #flow: Flow;
-  readonly #fromOutbox: boolean;
+  /** The submission, if it was made in a transaction. */
+  readonly #inserted?: Submission;
 
   constructor(
     readonly id: string,
     flow: Flow,
-    fromOutbox = false,
+    inserted?: Submission,
   ) {
     this.#flow = flow;
-    this.#fromOutbox = fromOutbox;
+    this.#inserted = inserted;
   }
 
   async status(options: CallOptions = {}): Promise<JobStatus> {
@@ -110,6 +111,7 @@ export class JobHandle<Result = unknown> {
     await this.#checkWait(options);
     for (;;) {
       const status = statusOf(jsonOf(await this.#onceKnown(wait, () => this.#flow.poll(this.id, "", wait))));
+      if (status.state === "confirmed") await this.#checkSuccess(options.signal);
       if (status.state !== "stored") return status;
       this.#flow.jobWarnings.report(status.details);
       if (now() >= (wait.deadline ?? Infinity)) {
@@ -123,7 +125,16 @@ export class JobHandle<Result = unknown> {
   async result(options: WaitOptions = {}): Promise<Result> {
     const wait = startWait("result", options);
     await this.#checkWait(options);
-    return (await this.#onceKnown(wait, () => this.#flow.result(this.id, wait))) as Result;
+    const result = await this.#onceKnown(wait, () => this.#flow.result(this.id, wait));
+    await this.#checkSuccess(options.signal);
+    return result as Result;
+  }
+
+  /** Throws IdReused if the job that has succeeded is another call's. The insert could not know that. */
+  async #checkSuccess(signal?: AbortSignal): Promise<void> {
+    if (this.#inserted?.options.id === undefined) return;
+    const headers = { ...this.#inserted.headers, "workpulling-compare": "true" };
+    await this.#flow.send({ ...this.#inserted, headers }, { jobId: this.id, signal });
   }
 
   /** Returns false if the job had finished. A running job can still succeed. */
@@ -157,7 +168,7 @@ export class JobHandle<Result = unknown> {
       ({ state }) => state !== "stored",
       (error: unknown) => {
         if (!isUnknownJob(error)) throw error;
-        return !this.#fromOutbox;
+        return !this.#inserted;
       },
     );
     if (!hasEnded) this.#flow.checkWait();
@@ -167,7 +178,7 @@ export class JobHandle<Result = unknown> {
     try {
       return await this.#flow.send({ method, path: jobPath(this.id) + route }, { jobId: this.id, signal });
     } catch (error) {
-      if (!isUnknownJob(error) || !this.#fromOutbox) throw error;
+      if (!isUnknownJob(error) || !this.#inserted) throw error;
       throw new NotFound(notArrived(this.id), error);
     }
   }
@@ -180,7 +191,7 @@ export class JobHandle<Result = unknown> {
       } catch (error) {
         const isUnknown = isUnknownJob(error);
         const mayArrive = isUnknown || error instanceof Unavailable;
-        if (!mayArrive || !this.#fromOutbox) throw error;
+        if (!mayArrive || !this.#inserted) throw error;
         if (now() >= deadline) {
           throw isUnknown ? new NotFinished(notArrived(this.id), { problem: "not-finished", jobId: this.id }) : error;
         }
@@ -251,7 +262,7 @@ export async function submit<Result>(
     return new JobHandle(id, flow);
   }
   await insert(flow, outbox, transaction, request, key);
-  const handle = new JobHandle<Result>(appId(key), flow, true);
+  const handle = new JobHandle<Result>(appId(key), flow, request);
   return isGiven(given.unique) ? Object.defineProperty(handle, "id", { get: unknownId, enumerable: false }) : handle;
 }
 

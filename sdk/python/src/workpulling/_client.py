@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, Self, Unpack, cast
 
 from ._batch_results import BatchReader
 from ._codec import Result
-from ._connection import AsyncConnection, Connection, Location, checked_name
+from ._connection import AsyncConnection, Connection, Location, Steps, checked_name
 from ._errors import InvalidRequest
 from ._fan_out import BatchCounts, count_members
 from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
 from ._map import END, BatchRun
 from ._operations import Flow, JobOptions, JobStatus, close_request, decode_outcome, outcome_of
-from ._outbox import Outbox
+from ._outbox import Outbox, Row
 from ._submission import submit
 from ._transaction import DEFAULT_OUTBOX
 from ._values import encode_payload
@@ -110,10 +110,10 @@ class Client:
     ) -> "JobHandle[T]":
         transaction = self._outbox.transaction_of(options)
         if transaction is not None:
-            id = self._outbox.submit(transaction, payload, type, options)
-        else:
-            id = self._connection.run(submit(self._flow, payload, type, options))
-        return JobHandle(id, self._flow, self._connection, load, transaction is not None)
+            row = self._outbox.submit(transaction, payload, type, options)
+            return JobHandle(row.job_id, self._flow, self._connection, load, row)
+        id = self._connection.run(submit(self._flow, payload, type, options))
+        return JobHandle(id, self._flow, self._connection, load)
 
     def job(self, id: str) -> "JobHandle":
         """Returns the handle of an earlier job, by its handle's id or by the id that you gave it."""
@@ -181,8 +181,12 @@ class Client:
         self.close()
 
 
-class _HasId:
+class _Handle:
+    """What the plain and the async handle share."""
+
     _id: str | None
+    _flow: Flow
+    _row: Row | None
 
     @property
     def id(self) -> str:
@@ -193,30 +197,46 @@ class _HasId:
             )
         return self._id
 
+    @property
+    def _from_outbox(self) -> bool:
+        return self._row is not None
+
+    def _wait(self, timeout: float | None) -> Steps[JobStatus]:
+        status = yield from self._flow.wait(self.id, timeout, self._from_outbox)
+        if self._row and status.state == "confirmed":
+            yield from self._row.check_success(self._flow)
+        return status
+
+    def _result(self, timeout: float | None) -> Steps[Result]:
+        result = yield from self._flow.result(self.id, timeout, self._from_outbox)
+        if self._row:
+            yield from self._row.check_success(self._flow)
+        return result
+
     def __repr__(self) -> str:
         return f"{type(self).__name__}(id={self._id!r})"
 
 
 @dataclasses.dataclass(frozen=True, repr=False)
-class JobHandle(_HasId, Generic[R]):
+class JobHandle(_Handle, Generic[R]):
     """A submitted job. A timeout is in seconds, raises NotFinished, and does not cancel the job."""
 
     _id: str | None
     _flow: Flow
     _connection: Connection = dataclasses.field(compare=False)
     _load: _Load[R] = dataclasses.field(compare=False)
-    _from_outbox: bool = dataclasses.field(default=False, compare=False)
+    _row: Row | None = dataclasses.field(default=None, compare=False)
 
     def status(self) -> JobStatus:
         return self._connection.run(self._flow.status(self.id, self._from_outbox))
 
     def wait(self, timeout: float | None = None) -> JobStatus:
         """Returns the status once the job has ended in any way."""
-        return self._connection.run(self._flow.wait(self.id, timeout, self._from_outbox))
+        return self._connection.run(self._wait(timeout))
 
     def result(self, timeout: float | None = None) -> R:
         """Returns the handler's value, or raises JobFailed, JobCancelled or ResultUnavailable."""
-        return self._load(self._connection.run(self._flow.result(self.id, timeout, self._from_outbox)), self.id)
+        return self._load(self._connection.run(self._result(timeout)), self.id)
 
     def cancel(self) -> bool:
         """Returns False if the job had finished. A running job can still succeed."""
@@ -305,10 +325,10 @@ class AsyncClient:
     ) -> "AsyncJobHandle[T]":
         transaction = self._outbox.transaction_of(options)
         if transaction is not None:
-            id = await self._outbox.asubmit(transaction, payload, type, options)
-        else:
-            id = await self._connection.run(submit(self._flow, payload, type, options))
-        return AsyncJobHandle(id, self._flow, self._connection, load, transaction is not None)
+            row = await self._outbox.asubmit(transaction, payload, type, options)
+            return AsyncJobHandle(row.job_id, self._flow, self._connection, load, row)
+        id = await self._connection.run(submit(self._flow, payload, type, options))
+        return AsyncJobHandle(id, self._flow, self._connection, load)
 
     def job(self, id: str) -> "AsyncJobHandle":
         return AsyncJobHandle(id, self._flow, self._connection, decode_outcome)
@@ -365,23 +385,23 @@ class AsyncClient:
 
 
 @dataclasses.dataclass(frozen=True, repr=False)
-class AsyncJobHandle(_HasId, Generic[R]):
+class AsyncJobHandle(_Handle, Generic[R]):
     """Is JobHandle for asyncio."""
 
     _id: str | None
     _flow: Flow
     _connection: AsyncConnection = dataclasses.field(compare=False)
     _load: _Load[R] = dataclasses.field(compare=False)
-    _from_outbox: bool = dataclasses.field(default=False, compare=False)
+    _row: Row | None = dataclasses.field(default=None, compare=False)
 
     async def status(self) -> JobStatus:
         return await self._connection.run(self._flow.status(self.id, self._from_outbox))
 
     async def wait(self, timeout: float | None = None) -> JobStatus:
-        return await self._connection.run(self._flow.wait(self.id, timeout, self._from_outbox))
+        return await self._connection.run(self._wait(timeout))
 
     async def result(self, timeout: float | None = None) -> R:
-        return self._load(await self._connection.run(self._flow.result(self.id, timeout, self._from_outbox)), self.id)
+        return self._load(await self._connection.run(self._result(timeout)), self.id)
 
     async def cancel(self) -> bool:
         return await self._connection.run(self._flow.cancel(self.id, self._from_outbox))

@@ -31,7 +31,7 @@ _FAULT_OF_SQLSTATE = {
 }
 
 
-class _Row(NamedTuple):
+class Row(NamedTuple):
     values: Values
     request: Request
     """The same submission without a transaction."""
@@ -41,6 +41,12 @@ class _Row(NamedTuple):
     def job_id(self) -> str | None:
         """Is None for a unique call, which the flow may merge into another job."""
         return None if "Workpulling-Unique" in self.request.headers else app_id(self.key)
+
+    def check_success(self, flow: Flow) -> Steps[None]:
+        """Raises IdReused if the job that has succeeded is another call's. The insert could not know that."""
+        if self.request.options.get("id") is not None:
+            comparison = self.request._replace(headers={**self.request.headers, "Workpulling-Compare": "true"})
+            yield from store(flow, comparison, self.key)
 
 
 class Outbox:
@@ -71,28 +77,28 @@ class Outbox:
 
     def submit(
         self, transaction: object, payload: tuple[bytes, str], type: str | None, options: Mapping[str, Any]
-    ) -> str | None:
-        """Returns the job's id if that is known. It contacts the flow only while a test captures that."""
+    ) -> Row:
+        """It contacts the flow only while a test captures that."""
         row = _row_of(self._flow.name, payload, type, options)
         if isinstance(self._connection, Connection) and self._connection._interceptor():
             self._connection.run(self._record(row))
         else:
             with self._explaining_table():
                 insert(transaction, self._table, row.values, is_default="transaction" not in options)
-        return row.job_id
+        return row
 
     async def asubmit(
         self, transaction: object, payload: tuple[bytes, str], type: str | None, options: Mapping[str, Any]
-    ) -> str | None:
+    ) -> Row:
         row = _row_of(self._flow.name, payload, type, options)
         if isinstance(self._connection, AsyncConnection) and self._connection._interceptor():
             await self._connection.run(self._record(row))
         else:
             with self._explaining_table():
                 await ainsert(transaction, self._table, row.values, is_default="transaction" not in options)
-        return row.job_id
+        return row
 
-    def _record(self, row: _Row) -> Steps[None]:
+    def _record(self, row: Row) -> Steps[None]:
         """Hands the job to a test's capture. The test's transaction may never commit, and may not be PostgreSQL's."""
         try:
             yield from store(self._flow, row.request, row.key)
@@ -114,7 +120,7 @@ class Outbox:
             raise
 
 
-def _row_of(flow: str, payload: tuple[bytes, str], type: str | None, given: Mapping[str, Any]) -> _Row:
+def _row_of(flow: str, payload: tuple[bytes, str], type: str | None, given: Mapping[str, Any]) -> Row:
     """Checks what the intake would. A failed INSERT aborts the transaction, and a faulty row would never run."""
     options = {name: value for name, value in given.items() if value is not None and value is not False}
     if refused := options.keys() & _REFUSED_OPTIONS:
@@ -135,7 +141,7 @@ def _row_of(flow: str, payload: tuple[bytes, str], type: str | None, given: Mapp
         attributes |= {f"workpulling-{name}": time.isoformat() for name, time in times.items()}
     attributes |= trace_headers() | {"workpulling-flow": flow, "workpulling-id": key}
     values = {"flow": flow, "payload": _text_of(request.body), "content_type": content_type, "key": job_key}
-    return _Row(values | {"attributes": json.dumps(attributes)}, request, key)
+    return Row(values | {"attributes": json.dumps(attributes)}, request, key)
 
 
 def _text_of(body: bytes) -> str:
