@@ -157,7 +157,7 @@ paths:
           schema: {type: string, minLength: 1}
         - name: Workpulling-Scope
           in: header
-          description: Makes the Idempotency-Key, or the id of each event, the job's id. It needs the verb `browse` or `share`, and does not change the job's owner.
+          description: Makes the Idempotency-Key, or the id of each event, the job's id. It needs the verb `browse` or `share`, and lets the flow's app share the ownership of a job that joins no batch.
           schema: {const: flow}
         - name: Workpulling-Type
           in: header

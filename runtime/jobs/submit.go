@@ -29,6 +29,8 @@ type Request struct {
 	OnlySequence int64
 	// FinalStep makes a single job wait for the batch of Submission instead of joining it.
 	FinalStep bool
+	// AppIDs says that the jobs have ids of the flow's app. Outside a batch, the app then owns them too.
+	AppIDs bool
 
 	// ifAbsent, unless nil, refuses a replacement that finds no job.
 	ifAbsent error
@@ -77,6 +79,9 @@ func (e *Entry) member() batches.Job {
 func (s Service) Submit(ctx context.Context, r Request, entries []Entry) {
 	var ownerUnknown error
 	r.Owner, ownerUnknown = s.BatchOwner(ctx, r.Name)
+	if r.AppIDs && r.Name == "" {
+		r.Owner = s.Caller.JointOwner()
+	}
 	all := make([]*Entry, len(entries))
 	for n := range entries {
 		all[n] = &entries[n]

@@ -46,6 +46,8 @@ type Submitter struct {
 // AppOwner is the Owner of the flow's app.
 const AppOwner = jobid.AppScope
 
+const jointPrefix = AppOwner + "/"
+
 // Owner returns the name under which the submitter stores new jobs and batches.
 func (s Submitter) Owner() string {
 	if s.App {
@@ -54,10 +56,20 @@ func (s Submitter) Owner() string {
 	return s.Account()
 }
 
+// JointOwner returns the owner of a job that belongs to both the submitter and the flow's app.
+func (s Submitter) JointOwner() string {
+	if s.App {
+		return AppOwner
+	}
+	return jointPrefix + s.Account()
+}
+
 // Owns reports whether the jobs and batches of an owner are the submitter's. An account that has joined
 // the app keeps those from before.
 func (s Submitter) Owns(owner string) bool {
-	return owner != "" && (s.App && owner == AppOwner || owner == s.Account())
+	account, isJoint := strings.CutPrefix(owner, jointPrefix)
+	isOfApp := owner == AppOwner || isJoint
+	return isOfApp && s.App || account != "" && account == s.Account()
 }
 
 // CheckChosenID refuses an id in the form that the flow gives to the jobs of another owner. Otherwise one

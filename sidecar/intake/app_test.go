@@ -125,7 +125,13 @@ func TestAPersonCanUseTheIDsOfTheApp(t *testing.T) {
 		{"shop", later + "b" + typed, 201, ""},
 		{"person", event + "b Workpulling-Scope:flow Content-Type:text/plain x", 200, `"id":"b"`},
 		{"person", "DELETE jobs/b", 403, ""},
+		{"alice", "DELETE jobs/a", 403, ""},
 		{"person", "DELETE jobs/a", 200, ""},
+		{"person", awaits + "sum Workpulling-Scope:flow 42", 201, ""},
+		{"person", "GET jobs/sum/result", 200, "42"},
+		{"shop", "GET jobs/sum/result", 200, "42"},
+		{"person", later + "reminder Workpulling-Scope:flow x", 201, ""},
+		{"tasks", "DELETE jobs/reminder", 200, "cancelled"},
 		{"person", later + "c Workpulling-Scope:all x", 400, "can only be flow"},
 	}...)
 }

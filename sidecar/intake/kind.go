@@ -87,7 +87,7 @@ var (
 	kindDamaged = kind(http.StatusGone, "damaged", "The stored job is damaged",
 		jobs.DamagedAdvice)
 	kindNotFound = kind(http.StatusNotFound, "not-found", "No such job",
-		"It was never stored under this id, has finished and was removed because of its age or of spec.results.maxBytes, or was lost in a store regression.")
+		"It was never stored under this id, still waits in an outbox, has finished and was removed because of its age or of spec.results.maxBytes, or was lost in a store regression.")
 )
 
 // About operations on stored jobs.

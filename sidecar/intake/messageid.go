@@ -33,10 +33,10 @@ func (i *Intake) useAppIDs(ctx context.Context, from sender, jobs []decoded) {
 	for n := range jobs {
 		d := &jobs[n]
 		key := d.key
-		if key == "" && from.flowScope {
+		if key == "" && from.AppIDs {
 			key = d.job.Headers[protocol.HeaderCloudEvent+"id"]
 		}
-		if sharesIDs := from.caller.App || from.flowScope; sharesIDs && key != "" && d.err == nil {
+		if sharesIDs := from.caller.App || from.AppIDs; sharesIDs && key != "" && d.err == nil {
 			id, err := i.earlierOrAppID(ctx, from.caller.Submitter, key)
 			d.err = err
 			*d = d.withID(id)

@@ -43,8 +43,6 @@ type sender struct {
 	// compareOnly is set if nothing is to be stored.
 	compareOnly bool
 	unique      bool
-	// flowScope is set by headerScope.
-	flowScope bool
 	// replacedID is the id in headerReplaceJob.
 	replacedID string
 	caller     jobs.Caller
@@ -113,7 +111,7 @@ func (from *sender) readScope(r *http.Request) error {
 	if !slices.Equal(values, []string{"flow"}) {
 		return malformed("the header %s can only be flow", headerScope)
 	}
-	from.flowScope = true
+	from.AppIDs = true
 	return from.caller.CheckFlowScope(r.Context())
 }
 

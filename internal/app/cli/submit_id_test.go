@@ -15,7 +15,7 @@ func TestSubmitWithAnIDMeansTheJobOfTheApp(t *testing.T) {
 	s := startSteered(t)
 	const order = `{"order":17}`
 	submit := "submit jobs --type charge --delay 1h --id charge-17 "
-	file := s.file("order.json", order)
+	file := s.file("order.json", `{"order": 17}`+"\n")
 	s.prints(submit+file, 0, `1 new, 0 known`, `The id is charge-17\b`)
 
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/flows/jobs/jobs", strings.NewReader(order))
@@ -29,7 +29,7 @@ func TestSubmitWithAnIDMeansTheJobOfTheApp(t *testing.T) {
 	s.Expect(response).To(gomega.HaveHTTPStatus(http.StatusOK), "the app's repeat")
 
 	corrected := s.file("corrected.json", `{"order":18}`)
-	s.prints(submit+corrected, exitFailed, `--replace`)
+	s.prints(submit+corrected, exitFailed, `add --replace\. Otherwise choose another --id`)
 	s.prints(submit+"--replace "+corrected, 0, `1 new`)
 	s.prints("jobs payload jobs charge-17", 0, `18`)
 	s.prints(submit+file+" "+corrected, exitUsage, `takes one file`)

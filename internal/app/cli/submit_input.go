@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -263,6 +264,11 @@ func (r *inputReader) submission(in *input, batch string, row rows.Row) client.S
 	job.ID = cmp.Or(r.flags.id, job.ID)
 	job.Payload, job.Key = row.Payload, cmp.Or(row.Key, job.Key)
 	job.ContentType = cmp.Or(r.flags.read.ContentType, row.ContentType)
+	var compact bytes.Buffer
+	isAppsJSON := r.flags.id != "" && job.ContentType == "application/json"
+	if isAppsJSON && json.Compact(&compact, job.Payload) == nil { // the SDKs write no spaces, and a repeat needs equal bytes
+		job.Payload = compact.Bytes()
+	}
 	if !r.flags.lines && !r.flags.csv {
 		job.File = cmp.Or(in.longName, in.resultName())
 	}

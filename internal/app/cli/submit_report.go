@@ -219,6 +219,9 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 		cause = receipt.Error.Message
 	case r.flags.replace:
 		cause, job.batch, job.State = r.notReplaced(receipt), "", ""
+	case r.flags.id != "":
+		cause, job.batch = "the flow has this id with other content or options", ""
+		r.advise("To correct a job that waits or has failed, add --replace. Otherwise choose another --id.")
 	case byField:
 		cause = "an earlier row or job has the same id, and other content or options"
 		r.advise("Each value of --id-field is one job. To correct jobs that wait or have failed, add --replace. " +
