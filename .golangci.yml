@@ -165,6 +165,7 @@ linters:
             - github.com/workpulling/workpulling/runtime/queue
             - github.com/workpulling/workpulling/runtime/transport
             - github.com/workpulling/workpulling/runtime/internal
+            - github.com/workpulling/workpulling/runtime/jobid
             - github.com/workpulling/workpulling/runtime/store
             - github.com/workpulling/workpulling/runtime/traffic
           deny: *higher-layers

@@ -50,10 +50,11 @@ func TestPostgreSQLOutboxOfAnApp(t *testing.T) {
 
 func newAppBed(t *testing.T, server *postgreSQL, strict bool, sql string) appBed {
 	database := server.Database(t)
-	b := appBed{database: database, owner: connect(t, server.URL(database))}
-	b.bed = newBed(t, brokerQueue{
+	owner := connect(t, server.URL(database))
+	flow := newBed(t, brokerQueue{
 		Document: runtimeconfig.Source{PostgreSQL: &runtimeconfig.PostgreSQLSource{}}, Secret: texts{"url": server.URL(database)},
 	}, strict)
+	b := appBed{bed: flow, database: database, owner: owner}
 	b.exec(sql)
 	return b
 }

@@ -41,6 +41,7 @@ var _ = It("An app of the release runs each job once through the upgrade steps",
 		describeOnFailure(ctx, "-n "+namespace+" get pods,workpulling", "-n "+namespace+" logs deployment/web", "-n "+namespace+" get workpulling -o yaml")
 		run(ctx, "delete", "namespace", namespace, "--timeout=5m")
 	}, NodeTimeout(10*time.Minute))
+	run(ctx, "-n", namespace, "create", "secret", "docker-registry", pullSecret, "--from-file=.dockerconfigjson="+imageRegistry.DockerConfig)
 
 	count := func(ctx context.Context, rows string) (n int, err error) {
 		err = db.QueryRow(ctx, "SELECT count(*) FROM "+rows).Scan(&n)

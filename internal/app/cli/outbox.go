@@ -42,7 +42,7 @@ Several flows can share the table. It contacts nothing. The Secret with the conn
 		switch {
 		case !isFlowName(args[0]):
 			return usagef("a flow cannot be named %q; give its name without a namespace", args[0])
-		case parts == nil || len(parts[2]) > outbox.MaxNameBytes:
+		case len(parts) == 0 || len(parts[2]) > outbox.MaxNameBytes:
 			return usagef("--table %q: give NAME or SCHEMA.NAME without spaces, with a NAME of up to %d bytes", table, outbox.MaxNameBytes)
 		}
 		m := outboxManifests{Program: cmd.Root().DisplayName(), Flow: args[0]}

@@ -63,31 +63,6 @@ func New(config runtimeconfig.PostgreSQLSource, flow string) source.Open {
 	}
 }
 
-func (r *reader) open(ctx context.Context) (err error) {
-	if r.location, err = r.locate(ctx); err != nil {
-		return err
-	}
-	key, others := "NULL::text", "'{}'::text[]"
-	if r.settings.Strict {
-		key = rowKey
-	}
-	if r.registry != "" {
-		others = "ARRAY(SELECT name FROM " + r.registry + " WHERE name <> " + literal(r.flow) + ")"
-	}
-	r.sql = strings.NewReplacer("{key}", key, "{others}", others, "{table}", r.table, "{registry}", r.registry).Replace
-	// A missing right must show before a row is stored that cannot be deleted.
-	if _, err = r.pool.Exec(ctx, r.sql(deleteRows), nil, nil); err == nil {
-		_, err = r.pool.Exec(ctx, r.sql(setAside), nil, nil, 0, "", false)
-	}
-	if err != nil {
-		return classify(err)
-	}
-	if _, _, err = r.checkPolicies(ctx); err != nil {
-		return err
-	}
-	return r.register(ctx)
-}
-
 type reader struct {
 	location
 	pool     *pgxpool.Pool
@@ -116,6 +91,31 @@ type reader struct {
 	// depth is the latest measurement, and missed counts those since the last row that suggest hidden rows.
 	depth  source.Depth
 	missed int
+}
+
+func (r *reader) open(ctx context.Context) (err error) {
+	if r.location, err = r.locate(ctx); err != nil {
+		return err
+	}
+	key, others := "NULL::text", "'{}'::text[]"
+	if r.settings.Strict {
+		key = rowKey
+	}
+	if r.registry != "" {
+		others = "ARRAY(SELECT name FROM " + r.registry + " WHERE name <> " + literal(r.flow) + ")"
+	}
+	r.sql = strings.NewReplacer("{key}", key, "{others}", others, "{table}", r.table, "{registry}", r.registry).Replace
+	// A missing right must show before a row is stored that cannot be deleted.
+	if _, err = r.pool.Exec(ctx, r.sql(deleteRows), nil, nil); err == nil {
+		_, err = r.pool.Exec(ctx, r.sql(setAside), nil, nil, 0, "", false)
+	}
+	if err != nil {
+		return classify(err)
+	}
+	if _, _, err = r.checkPolicies(ctx); err != nil {
+		return err
+	}
+	return r.register(ctx)
 }
 
 // scan runs selectRows or countRows, and records the server's time, which leaves out the network's.

@@ -69,7 +69,9 @@ func TestOnlyWhatIsMissingIsPrinted(t *testing.T) {
 			request.Separate = c.separate
 			notes, text, err := script(t, request, append([]string{connectedWeb}, c.existing...)...)
 			g.Expect(printed(text), err).To(gomega.Equal(c.want), text)
-			g.Expect(text == "").To(gomega.Equal(c.want == nil), text)
+			if c.want == nil {
+				g.Expect(text).To(gomega.BeEmpty())
+			}
 			g.Expect(strings.Contains(notes, "Nothing is missing")).To(gomega.Equal(c.want == nil), notes)
 		})
 	}
