@@ -372,7 +372,7 @@ var diagnoses = map[string]struct {
 				{Name: "s", Reason: "Reading", SetAside: 2, SetAsideMessage: "7 is too large"},
 			}})
 		},
-		"Warning MessagesSetAside: Source s has set 2 messages aside: 7 is too large; remove the cause, or delete the message at the broker.",
+		"Warning MessagesSetAside: Source s has set 2 messages aside: 7 is too large; remove the cause, or delete the message where the source reads it.",
 	},
 	"halted": {
 		func(o *observation) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -98,6 +99,18 @@ func named(status int, body []byte) string {
 	return served
 }
 
+// callPatiently repeats a call while the producer limits its look-ups of an unknown address. The table has
+// more routes than that limit allows at once.
+func (c *caller) callPatiently(t *testing.T, method, path string) (outcome string, status int) {
+	t.Helper()
+	testkit.Eventually(t, "the caller's address is looked up", func() bool {
+		outcome, status = c.call(method, path)
+		isLookedUp := c.as == outsider && c.at == producerIntake
+		return !isLookedUp || status != http.StatusServiceUnavailable
+	})
+	return outcome, status
+}
+
 // try tries every verb on every path of the listener.
 func (c *caller) try(t *testing.T) {
 	t.Helper()
@@ -115,7 +128,7 @@ func (c *caller) try(t *testing.T) {
 			if c.at == producerIntake && c.as == plain {
 				want = noTLS
 			}
-			got, status := c.call(method, path)
+			got, status := c.callPatiently(t, method, path)
 			statuses[method] = status
 			switch {
 			case method == "HEAD": // an answer without a body

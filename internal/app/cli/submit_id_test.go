@@ -27,6 +27,7 @@ func TestSubmitWithAnIDMeansTheJobOfTheApp(t *testing.T) {
 	must(err)
 	defer response.Body.Close()
 	s.Expect(response).To(gomega.HaveHTTPStatus(http.StatusOK), "the app's repeat")
+	s.prints(submit+file, 0, `0 new, 1 known`, `again, choose another --id`)
 
 	corrected := s.file("corrected.json", `{"order":18}`)
 	s.prints(submit+corrected, exitFailed, `add --replace\. Otherwise choose another --id`)

@@ -387,6 +387,8 @@ func (r *submitReport) finish(err error) error {
 		err = fmt.Errorf("%s could not be read", plural(s.Unread, "result"))
 	case r.files.err() != nil:
 		err = r.files.err()
+	case s.Known > 0 && r.flags.id != "":
+		r.advise("The flow has had this job before. To run it again, choose another --id.")
 	case s.New == 0 && s.Known > 0 && r.flags.batchID == "" && !r.resumes:
 		r.advise("The flow has had these jobs before. To run them again, add a new --batch-id.")
 	}

@@ -25,7 +25,7 @@ func setAside(s *protocolv1.SourceStatus) Problem {
 		return Problem{}
 	}
 	cause := fmt.Sprintf("source %s has set %s aside: %s", s.GetName(), Count(s.GetSetAside(), "message", "messages"), s.GetSetAsideMessage())
-	return Warning(v1alpha1.ReasonMessagesSetAside, cause, "remove the cause, or delete the message at the broker")
+	return Warning(v1alpha1.ReasonMessagesSetAside, cause, "remove the cause, or delete the message where the source reads it")
 }
 
 // lostOutbox sets no condition, because the source may have been removed on purpose.
