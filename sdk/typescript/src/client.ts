@@ -399,7 +399,7 @@ export class Client<Payload = unknown, Result = unknown> {
   }
 
   /** Counts the unfinished jobs and dead letters of the flow, or of the task with the name in type. */
-  async counts(options: Pick<JobFilter, "type" | "signal"> = {}): Promise<JobCounts> {
+  async counts(options: CallOptions & { type?: string } = {}): Promise<JobCounts> {
     checkOptions("counts", options, ["type", "signal"]);
     if (options.type !== undefined) checkText("type", options.type);
     return countJobs(this.#flow, options.type, options.signal);
