@@ -85,7 +85,7 @@ func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
 	outbox := workpulling.Outbox{Flow: "shop", Table: "public." + tableName, Client: client}
 	echo := workpulling.NewTask[string, string]("echo", nil)
 	submit := func(tx transaction, task workpulling.Task[string, string], text string, o workpulling.JobOptions) workpulling.Handle[string] {
-		handle, err := task.Submit(ctx, tx, text, o)
+		handle, err := task.Submit(ctx, tx.Submitter, text, o)
 		must(t, err)
 		return handle
 	}
