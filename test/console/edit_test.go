@@ -135,7 +135,7 @@ func TestEditOfAJobWithoutASourceReplacesIt(t *testing.T) {
 	b.click("#resubmit button")
 	b.sees("#toasts", "Replaced the job.")
 	b.sees("[id^=result] pre", "in stock")
-	b.sees("#job-id", "|plain")
+	b.sees("#job-id", "plain")
 	b.press("3")
 	b.sees("main", "No dead letters")
 }

@@ -570,16 +570,16 @@ tasks: |
   | 2,000/s | sidecars-http-local: 1.2 ms | rabbitmq-quorum: 1.1 ms | p50 | 1.1 |
   | 2,000/s | sidecars-http-local: 6.8 ms | rabbitmq-quorum: 4.3 ms | p99 | 1.6 |
 transactions: |
-  `make bench-transactions` at commit 51e43659, with PostgreSQL 15 and River 0.52, on two overloaded cores of an AMD EPYC (load average 10 to 16).
+  `make bench-transactions` at commit 07018efe, with PostgreSQL 15 and River 0.52, on two otherwise idle cores of an AMD EPYC.
 
   | Measure | `InTx` | With the source behind PgBouncer | River's `InsertTx` |
   |---|---|---|---|
-  | 600 jobs, ten a second: median | 270 ms | 330 ms | 25 ms |
-  | The same: 99th percentile | 1,700 ms | 1,600 ms | 370 ms |
-  | Seven jobs, each after a quiet minute: median | 29 ms | 70 ms | 10 ms |
-  | The same: slowest | 290 ms | 210 ms | 12 ms |
-  | Idle: share of a core of the database | 1.5% | | 0.07% |
-  | Idle: traffic in both directions, without TLS and TCP headers | 0.57 GB a month | | 0.91 GB a month |
+  | 600 jobs, ten a second: median | 11 ms | 11 ms | 22 ms |
+  | The same: 99th percentile | 55 ms | 34 ms | 420 ms |
+  | Seven jobs, each after a quiet minute: median | 24 ms | 22 ms | 1.5 ms |
+  | The same: slowest | 120 ms | 120 ms | 2.8 ms |
+  | Idle: share of a core of the database | 1.7% | | 0.08% |
+  | Idle: traffic in both directions, without TLS and TCP headers | 0.57 GB a month | | 1.1 GB a month |
 unique: |
   `make bench-unique` at commit 8cd8f467ba2f, 2 cores, load average 1.10.
 
