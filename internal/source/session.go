@@ -14,6 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
@@ -191,7 +192,7 @@ func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 			entries[i] = newEntry(s.Name, m, s.settings.MaxPayload)
 			entries[i].defaultContentType(s.DefaultContentType)
 			if s.settings.App {
-				entries[i].unique = endpoint.UniqueName(entries[i].job, transport.AppOwner)
+				entries[i].unique = endpoint.UniqueName(entries[i].job, jobid.AppScope)
 			}
 		}
 		if s.afterLarge = slices.ContainsFunc(messages, isLarge); s.afterLarge {

@@ -380,7 +380,7 @@ func (p *Producer) fromProducer(
 		if m, ok := message.(protocol.Produced); ok {
 			var err error
 			if c.schedule, err = p.scheduleOf(m.Job, owner); err == nil {
-				err = checkChosenID(by, m.Job)
+				err = admitChosenID(by, m.Job)
 			}
 			if err != nil {
 				out.Offer(invalidRefusal(wire.Malformed{Submission: new(m), Err: err}))
@@ -396,8 +396,8 @@ func (p *Producer) fromProducer(
 	return nil
 }
 
-// checkChosenID also admits the hash of a key of the app, and then removes that key from the job.
-func checkChosenID(by transport.Submitter, job protocol.Job) error {
+// admitChosenID checks a job's id. The app proves a hashed id with its key, which is removed from the job.
+func admitChosenID(by transport.Submitter, job protocol.Job) error {
 	err := by.CheckChosenID(job.MessageID)
 	if err != nil && by.App && jobid.OfApp(job.Headers[jobid.KeyHeader]) == job.MessageID {
 		delete(job.Headers, jobid.KeyHeader)

@@ -43,15 +43,12 @@ type Submitter struct {
 	App bool
 }
 
-// AppOwner is the Owner of the flow's app.
-const AppOwner = jobid.AppScope
-
-const jointPrefix = AppOwner + "/"
+const jointPrefix = jobid.AppScope + "/"
 
 // Owner returns the name under which the submitter stores new jobs and batches.
 func (s Submitter) Owner() string {
 	if s.App {
-		return AppOwner
+		return jobid.AppScope
 	}
 	return s.Account()
 }
@@ -59,7 +56,7 @@ func (s Submitter) Owner() string {
 // JointOwner returns the owner of a job that belongs to both the submitter and the flow's app.
 func (s Submitter) JointOwner() string {
 	if s.App {
-		return AppOwner
+		return jobid.AppScope
 	}
 	return jointPrefix + s.Account()
 }
@@ -68,7 +65,7 @@ func (s Submitter) JointOwner() string {
 // the app keeps those from before.
 func (s Submitter) Owns(owner string) bool {
 	account, isJoint := strings.CutPrefix(owner, jointPrefix)
-	isOfApp := owner == AppOwner || isJoint
+	isOfApp := owner == jobid.AppScope || isJoint
 	return isOfApp && s.App || account != "" && account == s.Account()
 }
 

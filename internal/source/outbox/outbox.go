@@ -30,12 +30,13 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
+	"github.com/workpulling/workpulling/runtime/jobid"
 )
 
 const (
 	// flowAttribute and idAttribute are where the SDKs write the flow that a row is meant for, and the app's id.
 	flowAttribute = "workpulling-flow"
-	idAttribute   = "workpulling-id"
+	idAttribute   = jobid.KeyHeader
 	// maxDepth bounds the cost of counting.
 	maxDepth = 100_000
 	// maxExtraBytes bounds a row's key, content type and attributes together.
