@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/batches"
@@ -29,6 +30,15 @@ func (p *Producer) Now() time.Time { return p.options.Clock.Now() }
 // It costs one read, and so leaves out the size, the options and the times, which Inspect has.
 func (p *Producer) Lookup(ctx context.Context, messageID string) (queue.JobInfo, error) {
 	return p.queue.findJob(ctx, messageID)
+}
+
+// KnowsIDs reports for each id whether Lookup finds it, with one read for all.
+func (p *Producer) KnowsIDs(ctx context.Context, ids []string) ([]bool, error) {
+	known, err := p.queue.KnowsIDs(ctx, ids)
+	if err != nil {
+		return nil, fmt.Errorf("%w: looking up jobs: %w", ErrUnavailable, err)
+	}
+	return known, nil
 }
 
 // Progress returns the state of a job, or the zero value if nothing is known about it. It returns

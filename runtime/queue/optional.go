@@ -18,6 +18,12 @@ type Roomy interface {
 	HasRoom(ctx context.Context, epoch Epoch) error
 }
 
+// BulkLookup is implemented by back-ends for which each Lookup is a round trip.
+type BulkLookup interface {
+	// KnowsIDs reports for each id, in order, whether Lookup finds it.
+	KnowsIDs(ctx context.Context, ids []string) ([]bool, error)
+}
+
 // Owner identifies the writer that called Load last.
 type Owner struct {
 	// Epoch is the newest that was issued; 0 before the first Load.

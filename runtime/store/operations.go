@@ -65,6 +65,22 @@ func (a *Adapter) Lookup(ctx context.Context, messageID string) (state queue.Job
 	return state, ok, err
 }
 
+// KnowsIDs implements queue.BulkLookup, for every back-end.
+func (a *Adapter) KnowsIDs(ctx context.Context, ids []string) ([]bool, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.WorkQueue) (known []bool, err error) {
+		if bulk, ok := q.(queue.BulkLookup); ok {
+			return bulk.KnowsIDs(ctx, ids)
+		}
+		known = make([]bool, len(ids))
+		for i, id := range ids {
+			if _, known[i], err = q.Lookup(ctx, id); err != nil {
+				return nil, err
+			}
+		}
+		return known, nil
+	})
+}
+
 // ListDeadLetters implements queue.WorkQueue.
 func (a *Adapter) ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error) {
 	return get(ctx, a, func(ctx context.Context, q queue.WorkQueue) ([]queue.DeadLetter, error) {

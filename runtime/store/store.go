@@ -24,6 +24,7 @@ type Adapter struct {
 
 var _ interface {
 	queue.FeatureQueue
+	queue.BulkLookup
 	queue.Immediate
 	queue.Roomy
 	queue.Shared

@@ -2,9 +2,7 @@ package intake
 
 import (
 	"context"
-	"errors"
 
-	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -30,28 +28,40 @@ func ownIDs(by transport.Submitter, key string) []string {
 // useAppIDs gives the jobs the ids of the flow's app if the sender shares those. A job keeps an id that its
 // account has used before, because it would otherwise run twice.
 func (i *Intake) useAppIDs(ctx context.Context, from sender, jobs []decoded) {
+	if !from.caller.App && !from.AppIDs {
+		return
+	}
+	var keyed []*decoded
+	var earlierIDs []string
 	for n := range jobs {
 		d := &jobs[n]
 		key := d.key
 		if key == "" && from.AppIDs {
 			key = d.job.Headers[protocol.HeaderCloudEvent+"id"]
 		}
-		if sharesIDs := from.caller.App || from.AppIDs; sharesIDs && key != "" && d.err == nil {
-			id, err := i.earlierOrAppID(ctx, from.caller.Submitter, key)
+		if key != "" && d.err == nil {
+			*d = d.withID(jobid.OfApp(key))
+			keyed = append(keyed, d)
+			earlierIDs = append(earlierIDs, keyID(from.caller.Account(), key))
+		}
+	}
+	if len(keyed) == 0 {
+		return
+	}
+	used, err := i.knowsIDs(ctx, earlierIDs)
+	for n, d := range keyed {
+		if err != nil {
 			d.err = err
-			*d = d.withID(id)
+		} else if used[n] {
+			*d = d.withID(earlierIDs[n])
 		}
 	}
 }
 
-func (i *Intake) earlierOrAppID(ctx context.Context, by transport.Submitter, key string) (string, error) {
+func (i *Intake) knowsIDs(ctx context.Context, ids []string) ([]bool, error) {
 	producer, err := i.options.Producer()
 	if err != nil {
-		return jobid.OfApp(key), err
+		return nil, err
 	}
-	earlier := keyID(by.Account(), key)
-	if _, err = producer.Lookup(ctx, earlier); !errors.Is(err, endpoint.ErrNotFound) {
-		return earlier, err
-	}
-	return jobid.OfApp(key), nil
+	return producer.KnowsIDs(ctx, ids)
 }

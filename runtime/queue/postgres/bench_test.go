@@ -78,6 +78,31 @@ func benchmarkLife(b *testing.B, size int, address string) {
 	b.ReportMetric(float64(walPosition(b, super)-wal)/jobs, "WAL-B/job")
 }
 
+// BenchmarkKnowsIDs asks for unknown ids among 20,000 jobs, as the intake does for each submission of an app. An operation is an id.
+func BenchmarkKnowsIDs(b *testing.B) {
+	const stored = 20_000
+	server := sharedServer(b)
+	q := opened(b, optionsAt(server.Address(), server.Database(b)))
+	_, _, epoch := load(b, q)
+	var batch queue.Batch
+	for seq := range int64(stored) {
+		batch.Stores = append(batch.Stores, requestOf(seq+1))
+	}
+	apply(b, q, epoch, batch)
+	for _, size := range []int{1, 16, 340} {
+		b.Run(strconv.Itoa(size), func(b *testing.B) {
+			ids := make([]string, size)
+			for done := 0; done < b.N; done += size {
+				for i := range ids {
+					ids[i] = "|shop/web|" + strconv.Itoa(done+i)
+				}
+				_, err := q.KnowsIDs(b.Context(), ids)
+				must(b, err)
+			}
+		})
+	}
+}
+
 func requestOf(seq int64) queue.StoreRequest {
 	hash := sha256.Sum256(binary.BigEndian.AppendUint64(nil, uint64(seq)))
 	payload := make([]byte, 0, 256)

@@ -70,6 +70,29 @@ func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, b
 	return found[0].State(), true, nil
 }
 
+var _ queue.BulkLookup = (*Queue)(nil)
+
+// KnowsIDs implements queue.BulkLookup.
+func (q *Queue) KnowsIDs(ctx context.Context, ids []string) ([]bool, error) {
+	asked := make([][]byte, len(ids))
+	for i, id := range ids {
+		asked[i] = []byte(id)
+	}
+	entries, err := collect(ctx, q, scanEntry, q.sql.byID, q.flow, asked)
+	if err != nil {
+		return nil, err
+	}
+	found := make(map[string]bool, len(entries))
+	for _, e := range entries {
+		found[e.MessageID] = found[e.MessageID] || !e.Forgotten()
+	}
+	known := make([]bool, len(ids))
+	for i, id := range ids {
+		known[i] = found[id]
+	}
+	return known, nil
+}
+
 // Owner implements queue.Shared.
 func (q *Queue) Owner(ctx context.Context) (queue.Owner, error) {
 	var flow flowRow

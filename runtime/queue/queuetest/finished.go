@@ -50,7 +50,7 @@ type remains struct {
 func (f *fixture) remainsAre(r queue.JobRef, want remains) {
 	f.Helper()
 	f.checkAcrossRestart(func() {
-		_, remembered := f.lookup(r.MessageID)
+		remembered := len(f.knownIDs([]string{r.MessageID})) == 1
 		described, err := f.features().DescribeJobs(f.Context(), []int64{r.StoreSeq})
 		f.fails("describing", err, nil)
 		job := described[0]

@@ -6,6 +6,7 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/store"
 )
 
 var windows = []scenario{
@@ -102,6 +103,11 @@ var windows = []scenario{
 // knownIDs are the ids that the store still knows.
 func (f *fixture) knownIDs(ids []string) []string {
 	f.Helper()
+	known, err := store.From(f.q).KnowsIDs(f.Context(), ids)
+	f.fails("looking up the ids together", err, nil)
+	for i, id := range ids {
+		f.equal("whether "+id+" is known", known[i], f.status(id) != "")
+	}
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return f.status(id) == "" })
 }
 
