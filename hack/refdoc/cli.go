@@ -14,12 +14,14 @@ import (
 )
 
 const cliIntro = "# CLI reference\n\n" +
-	"Generated from the code by `make docs`. This page lists every command and flag of `workpulling`, as `--help` does.\n" +
-	"The [CLI guide](../guides/cli.md) shows how to use them.\n\n"
+	"Generated from the code by `make docs`. This page lists every command and flag of `workpulling`.\n" +
+	"A command's `--help` has more examples, and the [CLI guide](../guides/cli.md) shows common tasks.\n\n"
 
 const connectionIntro = "## Connection flags\n\n" +
-	"These flags select a cluster and a namespace, or a run on this machine. All but `--data` and `--service-account` are those of `kubectl`.\n" +
-	"Every command takes them, unless its section says otherwise.\n\n"
+	"These flags select a cluster and a namespace, or a run on this machine. Every command takes them, unless its section says otherwise.\n\n"
+
+// explainedFlags are the connection flags that get a row of their own. kubectl explains the others.
+var explainedFlags = []string{"cache-dir", "context", "data", "kubeconfig", "namespace", "service-account"}
 
 // cliPage is a page with a section for each command of the CLI.
 func cliPage() string {
@@ -37,15 +39,26 @@ func cliPage() string {
 	}
 	// The command jobs has the connection flags and no others.
 	connection := commands[slices.IndexFunc(commands, func(cmd *cobra.Command) bool { return cmd.Name() == "jobs" })].PersistentFlags()
-	rows := map[string]string{}
-	connection.VisitAll(func(f *pflag.Flag) { rows[f.Name] = flagRow(f) })
-	page.WriteString("\n" + connectionIntro + flagTable(rows))
+	page.WriteString("\n" + connectionIntro + connectionTable(connection))
 	shared := sharedFlags(root, connection)
 	page.WriteString("## Shared flags\n\nEach command's section names those that it takes.\n\n" + flagTable(shared))
 	for _, cmd := range commands {
 		writeCommand(&page, cmd, "##", connection, shared)
 	}
 	return strings.TrimSuffix(page.String(), "\n")
+}
+
+func connectionTable(connection *pflag.FlagSet) string {
+	var rows strings.Builder
+	var ofKubectl []string
+	connection.VisitAll(func(f *pflag.Flag) {
+		if slices.Contains(explainedFlags, f.Name) {
+			rows.WriteString(flagRow(f))
+		} else {
+			ofKubectl = append(ofKubectl, "`"+flagName(f)+"`")
+		}
+	})
+	return flagTableHeader + rows.String() + "| " + strings.Join(ofKubectl, ", ") + " | see `kubectl options` |\n\n"
 }
 
 // sharedFlags returns the rows that several commands have, by flag name. A name with several meanings gets the most frequent one.
@@ -96,7 +109,8 @@ func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string, con
 		return // a group's examples and flags are repeated by its commands
 	}
 	if cmd.Example != "" {
-		fmt.Fprintf(page, "```sh\n%s\n```\n\n", exampleIndent.ReplaceAllString(cmd.Example, ""))
+		first, _, _ := strings.Cut(cmd.Example, "\n\n")
+		fmt.Fprintf(page, "```sh\n%s\n```\n\n", exampleIndent.ReplaceAllString(first, ""))
 	}
 	own, lacks := splitFlags(cmd, connection)
 	rows := map[string]string{}
@@ -142,6 +156,8 @@ func splitFlags(cmd *cobra.Command, connection *pflag.FlagSet) (own []*pflag.Fla
 	return own, lacks
 }
 
+const flagTableHeader = "| Flag | Meaning |\n|---|---|\n"
+
 func flagTable(rows map[string]string) string {
 	if len(rows) == 0 {
 		return ""
@@ -150,15 +166,19 @@ func flagTable(rows map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
 		table.WriteString(rows[name])
 	}
-	return "| Flag | Meaning |\n|---|---|\n" + table.String() + "\n"
+	return flagTableHeader + table.String() + "\n"
+}
+
+func flagName(f *pflag.Flag) string {
+	if f.Shorthand == "" {
+		return "--" + f.Name
+	}
+	return "-" + f.Shorthand + ", --" + f.Name
 }
 
 func flagRow(f *pflag.Flag) string {
 	argument, usage := pflag.UnquoteUsage(f)
-	name := "--" + f.Name
-	if f.Shorthand != "" {
-		name = "-" + f.Shorthand + ", " + name
-	}
+	name := flagName(f)
 	switch {
 	case argument != "" && f.NoOptDefVal != "":
 		name += "[=" + argument + "]"

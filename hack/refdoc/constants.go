@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"go/ast"
 	"go/constant"
@@ -17,9 +16,9 @@ Generated from api/v1alpha1/conditions.go by ` + "`make docs`" + `.
 
 Every condition is a metav1.Condition with an observedGeneration. Its message says what happened and what to do.
 `
-	labelsIntro = `# Labels, annotations, finalizers and limits
+	labelsIntro = `# Labels, annotations and finalizers
 
-Generated from api/v1alpha1/labels.go by ` + "`make docs`" + `.
+Generated from api/v1alpha1/labels.go by ` + "`make docs`" + `. A worker's label for a flow has the value ` + "`true`" + `.
 `
 )
 
@@ -41,6 +40,10 @@ func constantsPage(path, intro string) (string, error) {
 	var page strings.Builder
 	page.WriteString(intro)
 	for _, b := range blocks {
+		// The API reference has the limits, and the row of a label explains its values.
+		if b.title == "" || strings.HasPrefix(b.title, "Values of ") {
+			continue
+		}
 		fmt.Fprintf(&page, "\n## %s\n\n| value | meaning |\n|---|---|\n", strings.TrimSpace(b.title+"\n\n"+b.note))
 		for _, r := range b.rows {
 			fmt.Fprintf(&page, "| `%s` | %s |\n", r.value, cell(r.text))
@@ -62,9 +65,9 @@ func constants(path string) ([]block, error) {
 		}
 		// The comment's first sentence is the title. The declaration without a comment holds the limits.
 		title, note, _ := strings.Cut(oneLine(consts.Doc.Text()), ".")
-		b := block{title: cmp.Or(title, "Limits"), note: strings.TrimSpace(note)}
+		b := block{title: title, note: strings.TrimSpace(note)}
 		for _, spec := range consts.Specs {
-			r, err := constantRow(consts, spec.(*ast.ValueSpec))
+			r, err := constantRow(spec.(*ast.ValueSpec))
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
@@ -75,7 +78,7 @@ func constants(path string) ([]block, error) {
 	return blocks, nil
 }
 
-func constantRow(declaration *ast.GenDecl, spec *ast.ValueSpec) (row, error) {
+func constantRow(spec *ast.ValueSpec) (row, error) {
 	name := spec.Names[0].Name
 	text := oneLine(spec.Doc.Text())
 	if text == "" {
@@ -88,9 +91,6 @@ func constantRow(declaration *ast.GenDecl, spec *ast.ValueSpec) (row, error) {
 	value := literal.Value
 	if literal.Kind == token.STRING {
 		value = constant.StringVal(constant.MakeFromLiteral(literal.Value, literal.Kind, 0))
-	}
-	if declaration.Doc == nil {
-		value = name + " = " + value // a limit says nothing without its name
 	}
 	return row{value: value, text: withoutName(text, name)}, nil
 }

@@ -11,5 +11,5 @@
 //   - A constant without a comment, and a field without a description, is an error.
 //   - Nothing outside the API package makes a reason of its own; a test looks.
 //
-// It also fills the figures of test/results into the pages on performance and reliability.
+// It also fills the figures of test/results into the pages on performance, reliability and benchmarks.
 package main

@@ -18,8 +18,17 @@ const fieldsIntro = `# API reference: workpulling.dev/v1alpha1
 Generated from the CRDs by ` + "`make docs`" + `. ` + "`kubectl explain`" + ` shows the same text. A rule is what the API server
 checks beyond type and range. ` + "`kubectl get workpulling`" + ` lists flows, pools and sources.
 
-A field of the type Metadata has the maps ` + "`labels` and `annotations`" + `, which are added to those of the object.
+- A range, such as "1 to 5", stands for an integer.
+- The type Metadata has the maps ` + "`labels` and `annotations`" + `, which are added to those of the object.
+- The type SecretRef has the required field ` + "`name`" + `, which names the Secret.
+- A count in a status is absent while it is not reported.
+- For an object in which the operator keeps its own records, only ` + "`kubectl explain`" + ` lists the fields.
 `
+
+// operatorRecords are the objects of a status that the operator writes to read them again after a restart.
+var operatorRecords = []string{
+	"status.brokenReplacements", "status.memory", "status.position", "status.preemption", "status.replicaRange", "status.shortage",
+}
 
 // ofKubernetes are the fields whose type is described by Kubernetes.
 var ofKubernetes = map[string]string{
@@ -103,17 +112,22 @@ func writeFields(page *strings.Builder, path string, schema apiextensionsv1.JSON
 		if field.Description == "" {
 			return fmt.Errorf("%s has no description", at)
 		}
+		if name == "name" && isSecretRef(path) {
+			continue
+		}
 		required := ""
 		if slices.Contains(schema.Required, name) {
 			required = "Required. "
 		}
 		text := defaultSentence.ReplaceAllString(withoutName(oneLine(field.Description), name), "Default: `$1`$2.")
+		text = strings.TrimSuffix(text, " Absent means not reported.")
 		kind := typeOf(name, field)
 		fmt.Fprintf(page, "| `%s` | %s | %s%s |\n", at, cell(kind), required, cell(markdown(text)))
+		hasFields := kind == "object" || isSecretRef(name)
 		if name == "schedules" {
 			at += "[]"
 			field = *field.Items.Schema
-		} else if kind != "object" {
+		} else if !hasFields || slices.Contains(operatorRecords, at) {
 			continue
 		}
 		if err := writeFields(page, at, field); err != nil {
@@ -123,6 +137,8 @@ func writeFields(page *strings.Builder, path string, schema apiextensionsv1.JSON
 	return nil
 }
 
+func isSecretRef(path string) bool { return strings.HasSuffix(path, "SecretRef") }
+
 // typeOf is the type of a field with its range or its values.
 func typeOf(name string, field apiextensionsv1.JSONSchemaProps) string {
 	if kind, ok := ofKubernetes[name]; ok {
@@ -131,6 +147,8 @@ func typeOf(name string, field apiextensionsv1.JSONSchemaProps) string {
 	switch {
 	case name == "conditions":
 		return "list of Condition"
+	case isSecretRef(name):
+		return "SecretRef"
 	case slices.Equal(slices.Sorted(maps.Keys(field.Properties)), []string{"annotations", "labels"}):
 		return "Metadata"
 	case field.XIntOrString:
@@ -144,7 +162,7 @@ func typeOf(name string, field apiextensionsv1.JSONSchemaProps) string {
 		}
 		return "`" + strings.Join(values, "`, `") + "`"
 	case field.Minimum != nil && field.Maximum != nil:
-		return fmt.Sprintf("integer, %.0f to %.0f", *field.Minimum, *field.Maximum)
+		return fmt.Sprintf("%.0f to %.0f", *field.Minimum, *field.Maximum)
 	}
 	return field.Type
 }

@@ -23,19 +23,15 @@ func run(root string) error {
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(root, "docs", "reference")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
 	for name, page := range pages {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(page), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(root, "docs", name), []byte(page), 0o644); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// render makes every page, by file name.
+// render makes every page, by its path in docs.
 func render(root string) (map[string]string, error) {
 	api := filepath.Join(root, "api", "v1alpha1")
 	conditions, err := constantsPage(filepath.Join(api, "conditions.go"), conditionsIntro)
@@ -55,12 +51,17 @@ func render(root string) (map[string]string, error) {
 		return nil, err
 	}
 	pages := map[string]string{
-		"conditions.md": conditions, "labels.md": labels, "api.md": fields, "metrics.md": figures, "operator-flags.md": flagsPage(),
-		"problems.md": problemsPage(), "cli.md": cliPage(),
+		"reference/api.md":            fields,
+		"reference/cli.md":            cliPage(),
+		"reference/conditions.md":     conditions,
+		"reference/labels.md":         labels,
+		"reference/metrics.md":        figures,
+		"reference/operator-flags.md": flagsPage(),
+		"reference/problems.md":       problemsPage(),
 	}
 	results := filepath.Join(root, "test", "results", "results.yaml")
-	for _, name := range []string{"performance.md", "reliability.md"} {
-		pages[name], err = docgen.Render(filepath.Join(root, "docs", "reference", name), results)
+	for _, name := range []string{"reference/performance.md", "reference/reliability.md", "design/benchmarks.md"} {
+		pages[name], err = docgen.Render(filepath.Join(root, "docs", name), results)
 		if err != nil {
 			return nil, err
 		}

@@ -22,12 +22,12 @@ func TestReferenceIsUpToDate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range pages {
-		committed, err := os.ReadFile(filepath.Join(root, "docs", "reference", name))
+		committed, err := os.ReadFile(filepath.Join(root, "docs", name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(want, string(committed)); diff != "" {
-			t.Errorf("docs/reference/%s is out of date, run `make docs` (-want +committed):\n%s", name, diff)
+			t.Errorf("docs/%s is out of date, run `make docs` (-want +committed):\n%s", name, diff)
 		}
 	}
 }
