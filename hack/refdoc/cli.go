@@ -108,8 +108,8 @@ func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string, con
 	if !runs {
 		return // a group's examples and flags are repeated by its commands
 	}
-	if cmd.Example != "" {
-		first, _, _ := strings.Cut(cmd.Example, "\n\n")
+	// An example without a flag only restates the usage.
+	if first, _, _ := strings.Cut(cmd.Example, "\n\n"); strings.Contains(first, " -") {
 		fmt.Fprintf(page, "```sh\n%s\n```\n\n", exampleIndent.ReplaceAllString(first, ""))
 	}
 	own, lacks := splitFlags(cmd, connection)

@@ -16,7 +16,7 @@ import (
 const fieldsIntro = `# API reference: workpulling.dev/v1alpha1
 
 Generated from the CRDs by ` + "`make docs`" + `. ` + "`kubectl explain`" + ` shows the same text. A rule is what the API server
-checks beyond type and range. ` + "`kubectl get workpulling`" + ` lists flows, pools and sources.
+checks beyond type and range, and its refusal also gives the reason. ` + "`kubectl get workpulling`" + ` lists flows, pools and sources.
 
 - A range, such as "1 to 5", stands for an integer.
 - The type Metadata has the maps ` + "`labels` and `annotations`" + `, which are added to those of the object.
@@ -68,7 +68,7 @@ func fieldsPage(dir string) (string, error) {
 		for _, r := range rulesOf("", *crd.Spec.Versions[0].Schema.OpenAPIV3Schema) {
 			r = r.byName()
 			kinds[r] = slices.Compact(append(kinds[r], crd.Spec.Names.Kind))
-			if len(kinds[r]) > 1 && r.field != "" && !slices.Contains(shared, r) {
+			if len(kinds[r]) > 1 && !slices.Contains(shared, r) {
 				shared = append(shared, r)
 			}
 		}
@@ -169,12 +169,20 @@ func typeOf(name string, field apiextensionsv1.JSONSchemaProps) string {
 
 func rulesOf(path string, schema apiextensionsv1.JSONSchemaProps) (rules []rule) {
 	for _, validation := range schema.XValidations {
-		rules = append(rules, rule{path, validation.Message})
+		rules = append(rules, rule{path, withoutReason(validation.Message)})
 	}
 	for _, name := range slices.Sorted(maps.Keys(schema.Properties)) {
 		rules = append(rules, rulesOf(strings.TrimPrefix(path+"."+name, "."), schema.Properties[name])...)
 	}
 	return rules
+}
+
+// withoutReason cuts "x must be y: because z" to its rule. A message that states no rule before its colon stays whole.
+func withoutReason(message string) string {
+	if statement, _, _ := strings.Cut(message, ": "); strings.Contains(statement, " must ") || strings.Contains(statement, " cannot ") {
+		return statement
+	}
+	return message
 }
 
 func writeRules(page *strings.Builder, rules []rule) {

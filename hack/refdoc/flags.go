@@ -24,7 +24,12 @@ func flagsPage() string {
 	var page strings.Builder
 	page.WriteString(flagsIntro)
 	options := operator.Defaults()
+	var logging []string
 	operator.Flags(&options, &zap.Options{}).VisitAll(func(f *flag.Flag) {
+		if strings.HasPrefix(f.Name, "zap-") && f.Name != "zap-log-level" {
+			logging = append(logging, "`--"+f.Name+"`")
+			return
+		}
 		value := ""
 		if f.DefValue != "" {
 			value = "`" + f.DefValue + "`"
@@ -32,5 +37,6 @@ func flagsPage() string {
 		_, usage := flag.UnquoteUsage(f)
 		fmt.Fprintf(&page, "| `--%s` | %s | %s |\n", f.Name, value, cell(oneLine(usage)))
 	})
+	fmt.Fprintf(&page, "| %s | | the format of the log, as in controller-runtime; see `--help` |\n", strings.Join(logging, ", "))
 	return page.String()
 }
