@@ -13,38 +13,32 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
+const permissionsPage = "docs/design/permissions.md"
+
 // The page of rights gives a reason for every right of the operator, and names no other.
 func TestEveryRightIsOnThePage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "operate", "security.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for heading, file := range map[string]string{
-		"### In every namespace (ClusterRole)":                 "role.yaml",
-		"### With an issuer of cert-manager":                   "certificate_requests_role.yaml",
-		"### In the operator's own namespace (Role)":           "namespaced_role.yaml",
-		"A ClusterRoleBinding to `workpulling-token-reviewer`": "token_reviewer_role.yaml",
+	for _, table := range []struct{ page, heading, file string }{
+		{permissionsPage, "## In every namespace (ClusterRole)", "role.yaml"},
+		{permissionsPage, "## With an issuer of cert-manager", "certificate_requests_role.yaml"},
+		{permissionsPage, "## In the operator's own namespace (Role)", "namespaced_role.yaml"},
+		{"docs/operate/security.md", "A ClusterRoleBinding to `workpulling-token-reviewer`", "token_reviewer_role.yaml"},
 	} {
-		raw, err := os.ReadFile(filepath.Join(root, "config", "rbac", file))
+		raw, err := os.ReadFile(filepath.Join(root, "config", "rbac", table.file))
 		if err != nil {
 			t.Fatal(err)
 		}
 		var role rbacv1.ClusterRole
 		if err := yaml.UnmarshalStrict(raw, &role); err != nil {
-			t.Fatalf("parsing %s: %v", file, err)
+			t.Fatalf("parsing %s: %v", table.file, err)
 		}
-		if diff := cmp.Diff(rightsOfRole(role.Rules), rightsOfTable(t, string(page), heading)); diff != "" {
-			t.Errorf("docs/operate/security.md, %q (-%s +page):\n%s", heading, file, diff)
+		if diff := cmp.Diff(rightsOfRole(role.Rules), rightsOfTable(t, table.page, table.heading)); diff != "" {
+			t.Errorf("%s, %q (-%s +page):\n%s", table.page, table.heading, table.file, diff)
 		}
 	}
 }
 
 // So does it for what the operator may besides where there is a scaler.
 func TestTheRightsForAScalerAreOnThePage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "operate", "security.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	raw, err := os.ReadFile(filepath.Join(root, "config", "scaler", "rbac.yaml"))
 	if err != nil {
 		t.Fatal(err)
@@ -59,8 +53,8 @@ func TestTheRightsForAScalerAreOnThePage(t *testing.T) {
 			rules = append(rules, role.Rules...)
 		}
 	}
-	if diff := cmp.Diff(rightsOfRole(rules), rightsOfTable(t, string(page), "### With a scaler")); diff != "" {
-		t.Errorf("docs/operate/security.md (-config/scaler +page):\n%s", diff)
+	if diff := cmp.Diff(rightsOfRole(rules), rightsOfTable(t, permissionsPage, "## With a scaler")); diff != "" {
+		t.Errorf("%s (-config/scaler +page):\n%s", permissionsPage, diff)
 	}
 }
 
@@ -95,7 +89,7 @@ var (
 // rightsOfTable reads the same out of the first table below a heading.
 func rightsOfTable(t *testing.T, page, heading string) (rights []string) {
 	t.Helper()
-	_, below, found := strings.Cut(page, "\n"+heading)
+	_, below, found := strings.Cut(prose(t, filepath.Join(root, page)), "\n"+heading)
 	if !found {
 		t.Fatalf("no heading %q", heading)
 	}
