@@ -68,68 +68,44 @@ type KeyStats struct {
 	Failing bool
 }
 
-// listScan is how many waiting jobs one call of ListJobs examines for a filter, besides those in memory.
+// listScan is how many waiting jobs one page examines for a filter, besides those in memory.
 const listScan = 50_000
 
 // ListJobs returns at most limit stored jobs above a store sequence, in ascending order. next is the
 // after of the following call, or 0 at the end. A page can be empty and still have a successor.
 func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []ListedJob, next int64) {
 	limit = max(1, limit)
-	upTo := int64(math.MaxInt64)
-	trim := func() {
-		slices.SortFunc(jobs, func(a, b ListedJob) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
-		if len(jobs) > limit {
-			jobs = jobs[:limit]
-			upTo = min(upTo, jobs[limit-1].StoreSeq)
-		}
-	}
-	wantedType := backlog.HashType(filter.Type)
-	wants := func(m backlog.Meta) bool {
-		hasKey := filter.Key == 0 || m.Key == filter.Key
-		hasType := filter.Type == "" || m.Type == wantedType
-		hasTries := m.Tried() || !filter.Tried
-		return m.Seq > after && m.Seq <= upTo && hasKey && hasType && hasTries
-	}
-	add := func(j ListedJob) {
-		if cmp.Or(filter.Phase, j.Phase) != j.Phase {
-			return
-		}
-		if jobs = append(jobs, j); len(jobs) > 2*limit {
-			trim()
-		}
-	}
 	scan := limit + 1
 	if filter != (JobFilter{}) {
 		scan = max(scan, listScan)
 	}
-	if filter.Phase != JobRunning { // no job in the backlog runs
-		scanned := c.jobs.backlog.Scan(after, scan, wants, func(w backlog.Waiting) { add(c.describeWaiting(w)) })
-		upTo = min(upTo, scanned)
+	upTo := int64(math.MaxInt64)
+	if filter.Phase != JobRunning {
+		upTo = c.jobs.backlog.Horizon(after, scan)
 	}
-	delayReasons := map[int64]string{} // the scan knows only what the index does
-	for _, j := range c.jobs.byID {
-		switch {
-		case !wants(j.Meta): // not asked for
-		case !j.Indexed():
-			add(c.describe(j))
-		case j.Postponed:
-			delayReasons[j.Seq] = j.reason
+	trim := func() {
+		slices.SortFunc(jobs, func(a, b ListedJob) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
+		if len(jobs) > limit {
+			jobs = jobs[:limit]
+			upTo = jobs[limit-1].StoreSeq
 		}
 	}
+	delayReasons := c.visitJobs(filter, after, &upTo, func(j ListedJob) {
+		if jobs = append(jobs, j); len(jobs) > 2*limit {
+			trim()
+		}
+	})
+	trim()
 	for i := range jobs {
 		jobs[i].DelayReason = cmp.Or(jobs[i].DelayReason, delayReasons[jobs[i].StoreSeq])
 	}
-	jobs = slices.DeleteFunc(jobs, func(j ListedJob) bool { return j.StoreSeq > upTo })
-	if trim(); upTo == math.MaxInt64 {
-		return jobs, 0
-	}
-	return jobs, upTo
+	return jobs, nextPage(upTo)
 }
 
 // CountJobs adds one page of a type's stored jobs to counts, and pages like ListJobs.
 func (c *Controller) CountJobs(jobType string, after int64, counts *JobCounts) (next int64) {
-	jobs, next := c.ListJobs(JobFilter{Type: jobType}, after, listScan)
-	for _, j := range jobs {
+	upTo := c.jobs.backlog.Horizon(after, listScan)
+	c.visitJobs(JobFilter{Type: jobType}, after, &upTo, func(j ListedJob) {
 		switch j.Phase {
 		case JobScheduled:
 			counts.Scheduled++
@@ -140,8 +116,46 @@ func (c *Controller) CountJobs(jobType string, after int64, counts *JobCounts) (
 		case JobRunning:
 			counts.Running++
 		}
+	})
+	return nextPage(upTo)
+}
+
+func nextPage(upTo int64) int64 {
+	if upTo == math.MaxInt64 {
+		return 0
 	}
-	return next
+	return upTo
+}
+
+// visitJobs visits the matching jobs above after and up to *upTo, which a visit may lower. It returns the
+// DelayReason of those in the backlog's index, which does not know it.
+func (c *Controller) visitJobs(filter JobFilter, after int64, upTo *int64, visit func(ListedJob)) (delayReasons map[int64]string) {
+	wantedType := backlog.HashType(filter.Type)
+	wants := func(m backlog.Meta) bool {
+		hasKey := filter.Key == 0 || m.Key == filter.Key
+		hasType := filter.Type == "" || m.Type == wantedType
+		hasTries := !filter.Tried || m.Tried()
+		return hasKey && hasType && hasTries
+	}
+	visitInPhase := func(j ListedJob) {
+		if filter.Phase == "" || filter.Phase == j.Phase {
+			visit(j)
+		}
+	}
+	if filter.Phase != JobRunning { // no job in the backlog runs
+		c.jobs.backlog.Scan(after, upTo, wants, func(w backlog.Waiting) { visitInPhase(c.describeWaiting(w)) })
+	}
+	delayReasons = map[int64]string{}
+	for _, j := range c.jobs.byID {
+		switch {
+		case j.Seq <= after || j.Seq > *upTo || !wants(j.Meta): // not asked for
+		case !j.Indexed():
+			visitInPhase(c.describe(j))
+		case j.Postponed:
+			delayReasons[j.Seq] = j.reason
+		}
+	}
+	return delayReasons
 }
 
 // Describe returns the phase of a stored job, or false if the job is not stored.

@@ -609,6 +609,23 @@ func TestCountJobsKnowsTheTypeOfEveryKindOfJob(t *testing.T) {
 	check("started", JobCounts{Blocked: 9, Runnable: 10, Running: 1})
 }
 
+func TestCountsAndPagesAllocateNothingForTheBacklog(t *testing.T) {
+	w := newWorld(t, strictKeys)
+	p := w.producer(100)
+	var counts JobCounts
+	allocations := func() [2]float64 {
+		return [2]float64{
+			testing.AllocsPerRun(3, func() { counts = JobCounts{}; w.ctl.CountJobs(cloudevents.DefaultType, 0, &counts) }),
+			testing.AllocsPerRun(3, func() { w.ctl.ListJobs(JobFilter{Phase: JobBlocked}, 0, 10) }),
+		}
+	}
+	p.submit(optionJobs("first", 50, "key=k")...)
+	few := allocations()
+	p.submit(optionJobs("more", 950, "key=k")...)
+	w.equal("allocations of a count and of a page", allocations(), few)
+	w.equal("counts", counts, JobCounts{Blocked: 999, Runnable: 1})
+}
+
 func TestListJobsFindsTheTriedJobsOnOnePage(t *testing.T) {
 	w := newWorld(t, func(c *ControllerConfig) { c.MemoryBytes, c.NeverPause = 100, true })
 	p, a := w.producer(10), w.worker("a", concurrency(2))

@@ -22,7 +22,7 @@ type Waiting struct {
 func (b *Backlog[J]) Describe(j J) Waiting {
 	switch e := j.entry(); {
 	case e.Indexed():
-		return b.describeIndexed(e.id)
+		return b.describeIndexed(e.id, b.index.Job(e.id), b.index.Wait(e.id))
 	case e.Delayed():
 		return Waiting{Seq: e.Seq, Wait: e.Wait, Due: e.due}
 	case e.Seq <= b.heldUpTo && (e.location == inRing || e.Packed()):
@@ -32,9 +32,7 @@ func (b *Backlog[J]) Describe(j J) Waiting {
 	}
 }
 
-func (b *Backlog[J]) describeIndexed(id schedule.ID) Waiting {
-	j := b.index.Job(id)
-	why := b.index.Wait(id)
+func (b *Backlog[J]) describeIndexed(id schedule.ID, j schedule.Job, why waits.Reason) Waiting {
 	if why == waits.Slot && !b.index.MayStart(id) {
 		why = waits.Recovery
 	}
@@ -52,38 +50,65 @@ func (b *Backlog[J]) Waits() waits.Counts {
 	return n
 }
 
-// Scan visits jobs above a sequence that are Indexed or have no MessageID, in no particular order. It
-// visits at least all up to the sequence that it returns. Those are n or more, unless there are no more.
-// It skips the jobs that wants refuses, but counts them towards n.
-func (b *Backlog[J]) Scan(after int64, n int, wants func(Meta) bool, visit func(Waiting)) (upTo int64) {
+// Horizon returns a sequence up to which Scan examines n jobs or more, but at most n in each sorted part
+// of the backlog. It is math.MaxInt64 if no part has that many.
+func (b *Backlog[J]) Horizon(after int64, n int) (upTo int64) {
 	upTo = math.MaxInt64
-	ids := b.index.After(after, n)
-	for _, id := range ids {
-		if wants(metaOfIndexed(b.index.Job(id))) {
-			visit(b.describeIndexed(id))
+	var seen int
+	reaches := func(seq int64) bool {
+		if seen++; seen == n {
+			upTo = min(upTo, seq)
 		}
+		return seq >= upTo
 	}
-	if len(ids) == n {
-		upTo = b.index.Job(ids[n-1]).Seq
-	}
-	for f, why := range map[*fifo[J]]waits.Reason{&b.held: waits.Recovery, &b.fresh: waits.Slot} {
-		seen := 0
-		for m := range f.packed.after(after) {
-			if wants(m) {
-				visit(Waiting{Seq: m.Seq, Wait: why})
-			}
-			if seen++; seen == n {
-				upTo = min(upTo, m.Seq)
+	for _, part := range b.index.Parts(after) {
+		seen = 0
+		for _, seq := range part {
+			if reaches(seq) {
 				break
 			}
 		}
 	}
-	for seq, e := range b.unnamed {
-		if seq > after && wants(e.Meta) {
-			visit(Waiting{Seq: seq, Wait: waits.Slot})
+	for _, f := range []*fifo[J]{&b.held, &b.fresh} {
+		seen = 0
+		for m := range f.packed.after(after) {
+			if reaches(m.Seq) {
+				break
+			}
 		}
 	}
 	return upTo
+}
+
+// Scan visits the jobs that are Indexed or have no MessageID, if wants accepts them and their sequence is above
+// after and at most *upTo. The order is unspecified, but a visit that lowers *upTo shortens the scan.
+func (b *Backlog[J]) Scan(after int64, upTo *int64, wants func(Meta) bool, visit func(Waiting)) {
+	waitOf := b.index.Waiter()
+	for _, part := range b.index.Parts(after) {
+		for id, seq := range part {
+			if seq > *upTo {
+				break
+			}
+			if j := b.index.Job(id); wants(metaOfIndexed(j)) {
+				visit(b.describeIndexed(id, j, waitOf(id)))
+			}
+		}
+	}
+	for f, why := range map[*fifo[J]]waits.Reason{&b.held: waits.Recovery, &b.fresh: waits.Slot} {
+		for m := range f.packed.after(after) {
+			if m.Seq > *upTo {
+				break
+			}
+			if wants(m) {
+				visit(Waiting{Seq: m.Seq, Wait: why})
+			}
+		}
+	}
+	for seq, e := range b.unnamed {
+		if seq > after && seq <= *upTo && wants(e.Meta) {
+			visit(Waiting{Seq: seq, Wait: waits.Slot})
+		}
+	}
 }
 
 // KeyCounts returns the totals of the jobs in the index.

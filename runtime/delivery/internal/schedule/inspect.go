@@ -2,6 +2,8 @@ package schedule
 
 import (
 	"cmp"
+	"iter"
+	"math"
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -31,7 +33,16 @@ func (x *Index) Waits() waits.Counts {
 
 // Wait returns what a job waits for, apart from Unhold. If a key has room for only some of its
 // due jobs, the first in its lane count as runnable; beyond scanLimit of them, all do.
-func (x *Index) Wait(id ID) waits.Reason {
+func (x *Index) Wait(id ID) waits.Reason { return x.wait(id, &laneRoom{}) }
+
+// laneRoom has the last positions of a lane for which its key and its task have room.
+type laneRoom struct {
+	lane          *key
+	byKey, byTask position
+}
+
+// wait is Wait, and reuses room if an earlier call has set it for the job's lane.
+func (x *Index) wait(id ID, room *laneRoom) waits.Reason {
 	n := x.nodes.at(id)
 	k := x.keys.at(n.key)
 	switch {
@@ -46,44 +57,67 @@ func (x *Index) Wait(id ID) waits.Reason {
 	case x.blockingDeadLetter(k) != 0:
 		return waits.KeyDead
 	}
-	sums := x.sumsOf(k)
-	keyRoom := sums.runnable + sums.held
-	switch task := x.taskOf(k); {
-	case !x.amongFirst(k, id, keyRoom) && x.owner(k).failing():
+	if room.lane != k {
+		sums := x.sumsOf(k)
+		*room = laneRoom{lane: k, byKey: x.lastOfFirst(k, sums.runnable+sums.held), byTask: x.lastOfFirst(k, x.roomOf(x.taskOf(k)))}
+	}
+	switch at := x.nodes.position(byRank, n); {
+	case room.byKey.before(at) && x.owner(k).failing():
 		return waits.KeyFailing
-	case !x.amongFirst(k, id, keyRoom):
+	case room.byKey.before(at):
 		return waits.KeyBusy
-	case !x.amongFirst(k, id, x.roomOf(task)):
-		return x.task(task).limitWait()
+	case room.byTask.before(at):
+		return x.task(x.taskOf(k)).limitWait()
 	}
 	return waits.Slot
 }
 
-// amongFirst reports whether a due job is one of the first of its lane, or room exceeds scanLimit.
-func (x *Index) amongFirst(k *key, id ID, room int) (found bool) {
+// lastOfFirst returns the position up to which a lane has room jobs. That is its end if room exceeds scanLimit.
+func (x *Index) lastOfFirst(k *key, room int) position {
 	if room >= int(k.due) && !x.strict(k) || room > scanLimit {
-		return true
+		return position{value: math.MaxInt64}
 	}
-	x.nodes.ascend(byRank, k.lane, start, func(other ID) bool {
-		found = other == id && room > 0
-		room--
-		return room > 0 && !found
-	})
-	return found
+	last := start
+	if room > 0 {
+		x.nodes.ascend(byRank, k.lane, start, func(id ID) bool {
+			last = x.nodes.position(byRank, x.nodes.at(id))
+			room--
+			return room > 0
+		})
+	}
+	return last
+}
+
+// Waiter returns Wait for many jobs, and is valid until the Index changes. It searches a lane once for
+// consecutive jobs of that lane.
+func (x *Index) Waiter() func(ID) waits.Reason {
+	var room laneRoom
+	return func(id ID) waits.Reason { return x.wait(id, &room) }
 }
 
 // Scheduled reports whether a job waits for its NotBefore.
 func (x *Index) Scheduled(id ID) bool { return x.nodes.at(id).state < due }
 
+// Parts returns the jobs with a sequence above seq, and their sequences. Each part is in ascending order.
+func (x *Index) Parts(seq int64) (parts []iter.Seq2[ID, int64]) {
+	for _, root := range x.seqTrees() {
+		parts = append(parts, func(yield func(ID, int64) bool) {
+			x.nodes.ascend(bySeq, root, position{seq: seq + 1}, func(id ID) bool { return yield(id, x.nodes.at(id).seq) })
+		})
+	}
+	return parts
+}
+
 // After returns the first n jobs with a sequence above seq, in ascending order.
 func (x *Index) After(seq int64, n int) []ID {
 	var ids []ID
-	for _, root := range x.seqTrees() {
+	for _, part := range x.Parts(seq) {
 		end := len(ids) + n
-		x.nodes.ascend(bySeq, root, position{seq: seq + 1}, func(id ID) bool {
-			ids = append(ids, id)
-			return len(ids) < end
-		})
+		for id := range part {
+			if ids = append(ids, id); len(ids) >= end {
+				break
+			}
+		}
 	}
 	slices.SortFunc(ids, func(a, b ID) int { return cmp.Compare(x.nodes.at(a).seq, x.nodes.at(b).seq) })
 	return ids[:min(n, len(ids))]

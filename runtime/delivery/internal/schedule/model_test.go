@@ -263,13 +263,14 @@ func TestIndexAgreesWithANaiveModel(t *testing.T) {
 			}
 			var listed []int64
 			var listedReasons waits.Counts
+			waitOf := r.x.Waiter()
 			for _, id := range r.x.After(0, math.MaxInt32) {
 				j := r.x.Job(id)
 				listed = append(listed, j.Seq)
 				if j != r.jobs[j.Seq] || r.x.MayStart(id) != startable[j.Seq] {
 					t.Fatalf("seed %d, step %d: %+v may start: %t; want %+v", seed, step, j, r.x.MayStart(id), r.jobs[j.Seq])
 				}
-				listedReasons[r.x.Wait(id)]++
+				listedReasons[waitOf(id)]++
 			}
 			if !slices.Equal(listed, slices.Sorted(maps.Keys(r.jobs))) || listedReasons != reasons || r.x.Waits() != reasons {
 				t.Fatalf("seed %d, step %d: listed %v, which wait for %v; counted %v, want %v", seed, step, listed, listedReasons, r.x.Waits(), reasons)
