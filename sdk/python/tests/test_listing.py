@@ -24,7 +24,7 @@ def test_jobs_reads_pages_on_demand_and_past_an_empty_one():
         jobs = Client("f", url=server.url).jobs(type="a&b", key=None, since=NOON)
         assert (next(jobs).ended_at, len(server.paths)) == (None, 1)
         assert [(job.type, job.worker, job.ended_at, job.duration) for job in jobs] == [("send", "w", NOON, 1.5)]
-    assert server.paths[-1] == "/v1/flows/f/jobs?type=a%26b&since=2030-01-02T12%3A00%3A00%2B00%3A00&after=9"
+    assert server.paths[-1] == "/v1/flows/f/jobs?type=a%26b&since=2030-01-02T12%3A00%3A00%2B00%3A00&after=9&limit=1000"
 
 
 @pytest.mark.parametrize("since", [3600, datetime.timedelta(hours=1)])

@@ -2,6 +2,7 @@
 
 import { AccessDenied, needingRelease, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
+import { PAGE_JOBS } from "./map.js";
 import { type JobStatus, statusOf } from "./status.js";
 
 /** The unfinished jobs of a flow or a task by phase, and its dead letters. */
@@ -45,6 +46,7 @@ export async function* listJobs(flow: Flow, filter: JobFilter): AsyncGenerator<J
   })) {
     if (value !== undefined && value !== null) query.set(name, value);
   }
+  query.set("limit", String(PAGE_JOBS));
   // An empty page can have a successor.
   for (let after: number | undefined = 0; after !== undefined;) {
     query.set("after", String(after));

@@ -23,7 +23,10 @@ test("jobs reads pages on demand, and past an empty one", async (t) => {
       [1, undefined, undefined, undefined, undefined],
       [3, "send", "w", noon, 1.5],
     ]);
-    assert.equal(requests[2]?.path, "/v1/flows/f/jobs?type=a%26b&since=2030-01-02T12%3A00%3A00.000Z&after=9");
+    assert.equal(
+      requests[2]?.path,
+      "/v1/flows/f/jobs?type=a%26b&since=2030-01-02T12%3A00%3A00.000Z&limit=1000&after=9",
+    );
   }
 });
 

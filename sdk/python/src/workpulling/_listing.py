@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 from ._connection import Steps
 from ._errors import AccessDenied, Unavailable, needing_release
 from ._http import Request, Response
-from ._operations import Flow, JobStatus, Phase, State, checked_text
+from ._operations import PAGE_JOBS, Flow, JobStatus, Phase, State, checked_text
 
 
 @dataclasses.dataclass(frozen=True)
@@ -58,7 +58,7 @@ def count_jobs(flow: Flow, type: str | None) -> Steps[JobCounts]:
 
 def job_page(flow: Flow, query: dict[str, str], after: int) -> Steps[tuple[list[JobStatus], int | None]]:
     """Returns a page, which can be empty, and the position of the next one if there is one."""
-    page = (yield from _browse(flow, "jobs?" + urlencode(query | {"after": str(after)}))).json()
+    page = (yield from _browse(flow, "jobs?" + urlencode(query | {"after": after, "limit": PAGE_JOBS}))).json()
     return [JobStatus._of(job) for job in page["items"]], page.get("next")
 
 
