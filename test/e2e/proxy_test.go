@@ -23,7 +23,7 @@ import (
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 
-// nginx runs the server block of docs/guides/submitting.md on this machine. It needs Debian's package nginx.
+// nginx runs the sample server block on this machine. It needs Debian's package nginx.
 type nginx struct {
 	client *http.Client
 	// ownCertificate is what nginx presents. It does not verify the intake.
@@ -33,10 +33,8 @@ type nginx struct {
 // startNginx proxies to the flow orders of a bed, and verifies it with ca.
 func startNginx(ctx context.Context, flow *bed, ca string) *nginx {
 	GinkgoHelper()
-	page, err := os.ReadFile(filepath.Join(root, "docs", "guides", "submitting.md"))
+	server, err := os.ReadFile(filepath.Join(root, "config", "samples", "tools", "nginx.conf"))
 	Expect(err).NotTo(HaveOccurred())
-	_, server, _ := strings.Cut(string(page), "```nginx\n")
-	server, _, _ = strings.Cut(server, "```")
 	address, err := flow.get(ctx, "get", "service", "orders-intake", "-o", "jsonpath={.spec.clusterIP}")
 	Expect(err).NotTo(HaveOccurred())
 	cert, key, err := certutil.GenerateSelfSignedCertKey("jobs.example", nil, nil)
@@ -49,7 +47,7 @@ func startNginx(ctx context.Context, flow *bed, ca string) *nginx {
 		config += kind + "_temp_path tmp;\n"
 	}
 	config += strings.NewReplacer("8443", "unix:"+socket, "/etc/nginx/tls", dir, "/etc/workpulling/ca", dir,
-		"https://orders-intake.shop.svc", "https://"+address, ".shop.", "."+flow.namespace+".").Replace(server) + "}"
+		"https://orders-intake.shop.svc", "https://"+address, ".shop.", "."+flow.namespace+".").Replace(string(server)) + "}"
 	for name, content := range map[string]string{"nginx.conf": config, "tls.crt": string(cert), "tls.key": string(key), "ca.crt": ca} {
 		Expect(os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600)).To(Succeed())
 	}

@@ -23,6 +23,8 @@ import (
 var (
 	codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
 	fileName  = regexp.MustCompile(`^(?:#|//) ([\w.]+\.\w+)\n`)
+	// addedLimit is what the README adds to the task of init.
+	addedLimit = regexp.MustCompile(`\(rate=.*`)
 	// readOnly are commands that only look, which a reader would repeat until they show what the page says.
 	readOnly = regexp.MustCompile(`^workpulling (jobs get|jobs list|dead-letters list) `)
 	// notRun are the commands that other tests run, or that need a package index or a cluster.
@@ -36,8 +38,8 @@ func TestManual(t *testing.T) {
 		"quickstart":   {"docs/get-started/quickstart.md", "docs/guides/jobs.md ## Requests", "docs/guides/scheduling.md ## Delay a job"},
 		"retries":      {"docs/guides/retries.md ### Selecting"},
 		"writing-apps": {"docs/guides/writing-apps.md ## The request"},
-		"python":       {"docs/guides/python.md ### Add the SDK", "docs/guides/testing.md ## Run captured"},
-		"standalone":   {"docs/guides/standalone.md ### Other examples"},
+		"python":       {"docs/guides/python.md ## Retries and timeouts", "docs/guides/testing.md ## Run captured"},
+		"standalone":   {"docs/guides/standalone.md ## Run your own app"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -63,7 +65,10 @@ func TestManualREADME(t *testing.T) {
 		shown[block[1]] = block[2]
 	}
 	r.Expect(shown).To(And(HaveKey("python"), HaveKey("yaml")))
-	r.findExcerpt("app.py\n" + shown["python"])
+	r.findExcerpt("app.py\n" + addedLimit.ReplaceAllString(shown["python"], ""))
+	// The task must also load as shown, with the limit.
+	r.write("limited.py", "from workpulling import App, Reject\napp = App('shop')\n"+shown["python"])
+	r.compare("$ python3 -c 'from limited import send; print(send(\"ana@example.com\"))'\nsent Hello to ana@example.com")
 
 	var pool, document any
 	r.Expect(yaml.Unmarshal([]byte(shown["yaml"]), &pool)).To(Succeed())
