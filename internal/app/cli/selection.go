@@ -90,11 +90,14 @@ func eachPage[F, T any](ctx context.Context, p paging, filter F, list lister[F, 
 }
 
 func collect[F, T any](ctx context.Context, p paging, filter F, list lister[F, T]) (page client.Page[T], err error) {
-	page.Items = []T{}
+	var parts [][]T // appending to one slice would copy a long list several times
 	page.Next, err = eachPage(ctx, p, filter, list, func(part client.Page[T]) {
-		page.Items = append(page.Items, part.Items...)
+		parts = append(parts, part.Items)
 		page.Incomplete = page.Incomplete || part.Incomplete
 	})
+	if page.Items = slices.Concat(parts...); page.Items == nil {
+		page.Items = []T{} // JSON shows an empty list, not null
+	}
 	return page, err
 }
 

@@ -1,15 +1,15 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
+	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
@@ -36,6 +36,9 @@ func (t table) compact() table {
 		return nil
 	}
 	kept := make(table, len(t))
+	for i := range kept {
+		kept[i] = make([]string, 0, len(t[0]))
+	}
 	for column := range t[0] {
 		if slices.ContainsFunc(t[1:], func(row []string) bool { return row[column] != "" }) {
 			for i, row := range t {
@@ -46,21 +49,34 @@ func (t table) compact() table {
 	return kept
 }
 
-func (t table) String() string {
-	var aligned strings.Builder
-	columns := tabwriter.NewWriter(&aligned, 0, 0, 3, ' ', 0)
-	for _, row := range t {
-		for _, cell := range row {
-			fmt.Fprint(columns, terminal.Line(cell), "\t")
-		}
-		fmt.Fprintln(columns)
-	}
-	_ = columns.Flush() // a Builder takes every write
-	return trailingSpaces.ReplaceAllString(aligned.String(), "")
-}
+// columnGap is the number of spaces between two columns.
+const columnGap = 3
 
-// trailingSpaces matches the padding of a line's last cells.
-var trailingSpaces = regexp.MustCompile(`(?m) +$`)
+// String aligns the columns. text/tabwriter takes several times as long for a list of many jobs.
+func (t table) String() string {
+	var widths []int
+	for _, row := range t {
+		for i, cell := range row {
+			if i == len(widths) {
+				widths = append(widths, 0)
+			}
+			widths[i] = max(widths[i], utf8.RuneCountInString(terminal.Line(cell)))
+		}
+	}
+	var text strings.Builder
+	var line []byte
+	for _, row := range t {
+		line = line[:0]
+		for i, cell := range row {
+			cell = terminal.Line(cell)
+			line = append(line, cell...)
+			line = append(line, strings.Repeat(" ", widths[i]+columnGap-utf8.RuneCountInString(cell))...)
+		}
+		text.Write(bytes.TrimRight(line, " "))
+		text.WriteByte('\n')
+	}
+	return text.String()
+}
 
 // paragraphs joins the blocks that are not empty, with a blank line between them.
 func paragraphs(blocks ...string) string {
