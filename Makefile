@@ -359,6 +359,12 @@ bench-limits: workpulling build-sdk ## Compare unique jobs and a task's rate wit
 	@hack/setup.sh bench
 	@$(SDK_PATH) python3 sdk/bench/limits.py $(ARGS)
 
+.PHONY: bench-features
+bench-features: workpulling build-sdk ## Time the recipes' features and the lists through each interface, and update test/results (ARGS='-only Go,CLI' is printed only)
+	@hack/setup.sh postgres
+	@PATH="$$(hack/conda-tool.sh sdk/conda-packages-newest.txt):$$PATH" WORKPULLING_REQUIRE_POSTGRES=1 \
+		go test -C test/bench -run '^$$' -bench . -benchtime 1x -timeout 30m ./features $(or $(ARGS),-write $(abspath $(RESULTS_FILE)))
+
 .PHONY: bench-unique
 bench-unique: ## Compare unique submissions on PostgreSQL with River's (ARGS='-callers n -calls n -rounds n')
 	@hack/setup.sh postgres

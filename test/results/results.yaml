@@ -299,6 +299,8 @@ fan-out-growth: |
   | 5,000 | 29 | 27 | 3.7 | 0.3 |
   | 50,000 | 29 | 42 | 5.9 | 0.2 |
   | 500,000 | 43 | 48 | 5.6 | 0.2 |
+features: |
+  `make bench-features docs` records this table.
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
