@@ -70,6 +70,9 @@ func (c *Client) Close() { c.backend.close() }
 // User returns the caller's name as the API server knows it, or "local" for a standalone run.
 func (c *Client) User(ctx context.Context) (string, error) { return c.backend.user(ctx) }
 
+// Standalone reports whether the Client reaches a run on this machine, and not a cluster.
+func (c *Client) Standalone() bool { return c.namespace == "" }
+
 // Flow returns a handle on a flow, without checking that the flow exists.
 func (c *Client) Flow(name string) *Flow { return &Flow{client: c, name: name} }
 

@@ -52,7 +52,7 @@ func (c *Client) Flows(ctx context.Context) ([]Status, error) {
 	slices.Sort(names)
 	statuses := []Status{}
 	for _, name := range slices.Compact(names) {
-		statuses = append(statuses, c.Flow(name).status(ctx, all, c.namespace == ""))
+		statuses = append(statuses, c.Flow(name).status(ctx, all, c.Standalone()))
 	}
 	return statuses, ctx.Err()
 }
@@ -79,6 +79,7 @@ func (f *Flow) status(ctx context.Context, all objects, live bool) Status {
 	if live && o.flow != nil {
 		r, err := f.report(ctx)
 		if o.liveError, _ = errors.AsType[*Error](err); err == nil {
+			r.Problems = f.explainFailingKey(ctx, r.Problems)
 			o.report = &r
 		}
 	}
