@@ -79,7 +79,7 @@ func TestABatchHasAPageWithItsJobsAndResults(t *testing.T) {
 	b.Expect(err).NotTo(HaveOccurred())
 	b.click("#download-results")
 	b.Eventually(os.ReadFile).WithArguments(filepath.Join(downloads, "orders-may.csv")).Should(MatchRegexp(
-		`^\x{feff}id,state,result,error\n"shop\|sum",confirmed,'=1\+1,\n"shop\|bad",dead-lettered,,".*no stock.*"\n"shop\|next",cancelled,,\n$`))
+		`^\x{feff}id,state,result,error\n"shop\|sum",succeeded,'=1\+1,\n"shop\|bad",dead-lettered,,".*no stock.*"\n"shop\|next",cancelled,,\n$`))
 }
 
 func TestJobsOfABatchArePagedAndCancelledByPosition(t *testing.T) {

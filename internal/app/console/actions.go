@@ -1,22 +1,17 @@
 package console
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/base/timetext"
 )
 
 // maxPayloadBytes is above the limit of any flow, which gives the more helpful refusal.
@@ -152,45 +147,6 @@ func counted(message string, n int, err error) (outcome, error) {
 		err = fmt.Errorf("%s Then it stopped: %w", message, err)
 	}
 	return outcome{Message: message}, err
-}
-
-func (s *Server) submitView(r *http.Request) (string, any) {
-	// The form has its id from the start, so that sending it twice adds one job.
-	return "submit", struct {
-		flowPage
-		ID string
-	}{s.flowPage(r, "submit"), newJobID()}
-}
-
-func newJobID() string { return "console-" + strings.ToLower(rand.Text()[:10]) }
-
-func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
-	query := r.URL.Query()
-	job := client.Submission{ID: query.Get("id"), ContentType: query.Get("type"), Key: query.Get("key"), Priority: query.Get("priority")}
-	if job.Delay, err = timetext.Duration(cmp.Or(query.Get("delay"), "0")); err != nil || job.Delay < 0 {
-		return outcome{}, invalid("the delay %q is not a duration such as 90s or 2h", query.Get("delay"))
-	}
-	if job.Payload, err = io.ReadAll(r.Body); err != nil {
-		return outcome{}, invalid("reading the payload: %v", err)
-	}
-	// A person at a form wants to know why the flow takes no job, rather than wait for it.
-	ctx, stop := context.WithCancelCause(r.Context())
-	defer stop(nil)
-	var receipt client.Receipt
-	_, err = flow.Submit(ctx, slices.Values([]client.Submission{job}), client.SubmitOptions{
-		Type: strings.TrimSpace(query.Get("task")), OnReceipt: func(r client.Receipt) { receipt = r }, OnWait: stop,
-	})
-	switch {
-	case err != nil:
-		return outcome{}, cmp.Or(context.Cause(ctx), err)
-	case receipt.Error != nil:
-		return outcome{}, receipt.Error
-	}
-	done := outcome{Message: "Stored the job.", Location: link(r.PathValue("flow"), "job", "id", receipt.ID)}
-	if !receipt.New {
-		done.Message = "The flow already knows this id, so no job was added."
-	}
-	return done, nil
 }
 
 func invalid(format string, args ...any) error {

@@ -87,7 +87,7 @@ func (s *Server) serveBatchResults(w http.ResponseWriter, r *http.Request) {
 	write(header...)
 	for {
 		for _, result := range page.Items {
-			write(result.ID, result.State, spreadsheet.ResultText(result.Body()), cmp.Or(result.Error, result.Reason), result.File)
+			write(result.ID, jobjson.Word(result.State), spreadsheet.ResultText(result.Body()), cmp.Or(result.Error, result.Reason), result.File)
 		}
 		if page.Next == 0 {
 			return

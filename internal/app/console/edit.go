@@ -15,8 +15,6 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/base/cloudevents"
-	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/waits"
 )
@@ -155,12 +153,19 @@ func (d draft) apply(e edits) client.Event {
 	case shown.Obstacle == "":
 		d.Payload = []byte(e.Payload)
 	}
+	keyFollowsTask := d.KeyIsTask() && e.Key == ""
 	d.ContentType, d.Key, d.Priority = unlessEdited(d.ContentType, e.Type), unlessEdited(d.Key, e.Key), e.Priority
 	if task := unlessEdited(d.Attributes["type"], e.Task); task != "" && d.Attributes != nil {
 		d.Attributes["type"] = task
 	}
+	if keyFollowsTask {
+		d.Key = d.Attributes["type"]
+	}
 	return d.Event
 }
+
+// KeyIsTask reports whether the job has its task as its key, as spec.keys.defaultKey gives it.
+func (d draft) KeyIsTask() bool { return d.Key != "" && d.Key == d.Attributes["type"] }
 
 // unlessEdited returns the original if a field still has it as it was shown, with controls spelled out.
 func unlessEdited(original, field string) string {
@@ -172,14 +177,10 @@ func unlessEdited(original, field string) string {
 
 // checkJSON refuses an edited payload that only claims to be JSON, because a typo would replace the original.
 func (d draft) checkJSON(edited client.Event) error {
-	claimsJSON := edited.ContentType != "" && cloudevents.DeclaresJSON(edited.ContentType)
-	if !claimsJSON || bytes.Equal(edited.Payload, d.Payload) {
+	if bytes.Equal(edited.Payload, d.Payload) {
 		return nil
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(edited.Payload, []byte(textenc.BOM)), new(json.RawMessage)); err != nil {
-		return invalid("the payload is not JSON: %v; correct it, or change the content type", err)
-	}
-	return nil
+	return checkJSON(edited.Submission)
 }
 
 func resubmit(ctx context.Context, r *http.Request, flow *client.Flow) (outcome, error) {

@@ -80,3 +80,15 @@ func TestEditedJSONMustParse(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyThatIsTheTaskFollowsIt(t *testing.T) {
+	for _, c := range []struct{ key, field, want string }{{"send", "", "print"}, {"send", "acme", "acme"}, {"acme", "acme", "acme"}, {"acme", "", ""}} {
+		d := draft{Key: c.key, Attributes: map[string]string{"type": "send"}}
+		if shown := strings.Contains(htmlOf(t, "edit-form", editForm{Value: d}), `name="key" value=`); shown == d.KeyIsTask() {
+			t.Errorf("the form shows the key %s: %t", c.key, shown)
+		}
+		if got := d.apply(edits{Task: "print", Key: c.field}).Key; got != c.want {
+			t.Errorf("%+v: got the key %q", c, got)
+		}
+	}
+}

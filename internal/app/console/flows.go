@@ -44,6 +44,8 @@ type flowPage struct {
 	Tab    string
 	Status answer[flowStatus]
 	Denied denials
+	// Standalone is set for a run on this machine, which forgets a suspension when it ends.
+	Standalone bool
 }
 
 // denials say why the reader lacks each of the client.Rights, and are empty for the others.
@@ -97,7 +99,7 @@ func (s *Server) flowPage(r *http.Request, tab string) flowPage {
 		return flowStatus{status, s.history.record(status)}, nil
 	})
 	rights := cached(r.Context(), s.cache, cacheKey{flow: name, kind: "rights"}, review, s.client.Flow(name).Rights)
-	return flowPage{Flow: name, Tab: tab, Status: status, Denied: denialsOf(rights)}
+	return flowPage{Flow: name, Tab: tab, Status: status, Denied: denialsOf(rights), Standalone: s.client.Standalone()}
 }
 
 type overviewPage struct {

@@ -2,7 +2,6 @@ package console
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
@@ -53,18 +52,12 @@ func formatSeconds(seconds float64) string {
 	return duration.HumanDuration(time.Duration(seconds * float64(time.Second)))
 }
 
-// longHex matches a UUID or a hash, and accountScope what precedes an Idempotency-Key.
-var (
-	longHex      = regexp.MustCompile(`([0-9a-f]{8})(?:-?[0-9a-f]{4}){4,}-?([0-9a-f]{8})`)
-	accountScope = regexp.MustCompile(`^\|[^|]*\|`)
-)
-
-// shortID leaves out the parts of an id that no person chose. It keeps the end of a UUID too, because the
-// SDKs' ids begin with the time.
-func shortID(id string) string {
+// jobName returns a job's id in full, so that what a reader copies finds the job. Only a final step, whose
+// id no person chose, is named by its batch.
+func jobName(id string) string {
 	if batch, isStep := strings.CutPrefix(id, waits.FinalStepPrefix); isStep {
 		_, name, _ := strings.Cut(batch, batches.Separator)
-		return "final step of " + shortID(name)
+		return "final step of " + name
 	}
-	return longHex.ReplaceAllString(accountScope.ReplaceAllString(id, ""), "$1…$2")
+	return id
 }

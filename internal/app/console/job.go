@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -86,10 +87,25 @@ func timelineOf(job client.Job) []timelineEntry {
 		width := max(100*attempt.DurationSeconds/total, minWidth)
 		left := min(max(100*attempt.StartedAt.Sub(start).Seconds()/total, 0), 100-width)
 		output := outputOf(job.History[i], attempt)
-		entries = append(entries, timelineEntry{Attempt: attempt, Left: left, Width: width, Repeated: shown[output]})
+		attempt = withoutRepeats(job, attempt, len(entries) == 0)
+		hasOutput := attempt.Output != nil || attempt.Log != nil
+		entries = append(entries, timelineEntry{Attempt: attempt, Left: left, Width: width, Repeated: hasOutput && shown[output]})
 		shown[output] = output != ""
 	}
 	return entries
+}
+
+// withoutRepeats leaves out a one-line answer that the attempt's reason quotes, and the reason that a dead
+// letter's page shows at its top.
+func withoutRepeats(job client.Job, attempt client.Attempt, newest bool) client.Attempt {
+	answer := strings.TrimSpace(ptr.Deref(attempt.Output, client.Output{}).Text)
+	if oneLine := answer != "" && !strings.Contains(answer, "\n"); oneLine && strings.Contains(attempt.Reason, answer) {
+		attempt.Output = nil
+	}
+	if newest && job.State == "dead-lettered" && attempt.Reason == jobtext.Failure(job.Reason) {
+		attempt.Reason = ""
+	}
+	return attempt
 }
 
 // outputOf returns the text by which attempts are compared. If the log quotes the answer, such as a

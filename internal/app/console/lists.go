@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/client"
@@ -86,8 +87,8 @@ type jobFilter struct{ client.JobFilter }
 func jobFilterOf(r *http.Request) jobFilter {
 	query := r.URL.Query()
 	return jobFilter{client.JobFilter{
-		State: cmp.Or(jobjson.CanonicalState(query.Get("state")), "stored"), Key: query.Get("key"), IDPrefix: query.Get("prefix"),
-		Batch: query.Get("batch"), Type: query.Get("type"),
+		State: cmp.Or(jobjson.CanonicalState(query.Get("state")), "stored"), Key: query.Get("key"),
+		IDPrefix: strings.TrimSpace(query.Get("prefix")), Batch: query.Get("batch"), Type: query.Get("type"),
 	}}
 }
 

@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 )
 
@@ -13,15 +14,15 @@ func TestSucceededMeansConfirmed(t *testing.T) {
 	}
 }
 
-func TestShortIDKeepsWhatAPersonChose(t *testing.T) {
-	for id, want := range map[string]string{
-		"shop|order-20260101000017":                           "shop|order-20260101000017",
-		"|ana|0123456789abcdef0123456789abcdef":               "01234567…89abcdef",
-		"celery|01234567-89ab-cdef-0123-456789abcdef/retry-1": "celery|01234567…89abcdef/retry-1",
-		"|ana|01a2f8c3-5d10-7c41-9e2b-0c7f51d3a6e8":           "01a2f8c3…51d3a6e8",
-	} {
-		if got := shortID(id); got != want {
-			t.Errorf("%s: got %s, want %s", id, got, want)
+func TestAnIDAsTheListShowsItIsItsOwnPrefix(t *testing.T) {
+	const id = "|ana|01a2f8c3-5d10-7c41-9e2b-0c7f51d3a6e8"
+	for _, name := range []string{"jobs", "dead-letters"} {
+		if html := htmlOf(t, name, pagesWith(id)[name]); !strings.Contains(html, `a6e8">`+id+"</a>") {
+			t.Errorf("%s has no link with the whole id", name)
 		}
+	}
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, link("f", "jobs", "prefix", " "+id+" "), nil)
+	if got := jobFilterOf(r).IDPrefix; got != id {
+		t.Errorf("got the prefix %q", got)
 	}
 }

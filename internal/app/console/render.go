@@ -27,7 +27,7 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	// Controls are spelled out as in the CLI, so that none can reorder or hide the text around it.
 	"text": terminal.Line, "lines": terminal.Text, "number": formatNumber, "rate": formatRate, "bytes": formatBytes,
 	"seconds": formatSeconds, "plural": plural, "link": link, "problem": problemOf, "slots": slotsOf, "prose": proseOf,
-	"readable": jobjson.Readable, "state": jobjson.Word, "shortID": shortID, "retrying": jobtext.Retrying,
+	"readable": jobjson.Readable, "state": jobjson.Word, "jobName": jobName, "retrying": jobtext.Retrying,
 	"failure": jobtext.Failure, "group": jobtext.Group, "warning": jobtext.Warning, "waitsFor": jobtext.WaitsFor,
 	"logGap": jobtext.LogGap, "missingLogs": jobtext.MissingLogs, "toEmpty": jobtext.SecondsToEmpty, "spans": spansOf, "taskLimits": taskLimitsOf,
 	"isFinalStep": waits.IsFinalStep, "waitsForBatch": jobtext.WaitsForBatch, "stepReleased": func() string { return jobtext.StepReleased },

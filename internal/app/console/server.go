@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"syscall"
 	"time"
 
@@ -120,7 +121,11 @@ func (s *Server) handler() http.Handler {
 	} {
 		mux.HandleFunc("GET "+path, s.serveFrame)
 		mux.Handle("GET /view"+path, s.requireToken(view))
+		if strings.HasPrefix(path, "/flows/") {
+			mux.HandleFunc("GET "+path+"/{$}", redirectWithoutSlash)
+		}
 	}
+	mux.Handle("GET /flows/{$}", http.RedirectHandler("/", http.StatusFound))
 	mux.Handle("GET /view/flows/{flow}/content/{part}", s.requireToken(view(s.contentView)))
 	mux.Handle("GET /view/flows/{flow}/edit-form", s.requireToken(view(s.editFormView)))
 	mux.Handle("GET /download/flows/{flow}/{part}", s.requireToken(http.HandlerFunc(s.serveDownload)))
@@ -132,6 +137,11 @@ func (s *Server) handler() http.Handler {
 }
 
 func (s *Server) serveFrame(w http.ResponseWriter, _ *http.Request) { render(w, "frame", s.target) }
+
+func redirectWithoutSlash(w http.ResponseWriter, r *http.Request) {
+	page := url.URL{Path: strings.TrimSuffix(r.URL.Path, "/"), RawQuery: r.URL.RawQuery}
+	http.Redirect(w, r, page.String(), http.StatusFound)
+}
 
 // requireSameOrigin refuses other sites, also one whose name resolves to this machine.
 func requireSameOrigin(next http.Handler) http.Handler {

@@ -261,3 +261,30 @@ func TestListContinuesPastEmptyPages(t *testing.T) {
 		t.Error(err, diff)
 	}
 }
+
+func TestADeadLetterShowsItsReasonOnce(t *testing.T) {
+	const reason = "the handler answered 422; response: no address"
+	job := client.Job{State: "dead-lettered", Reason: reason, History: []client.Attempt{{Reason: reason, Output: &client.Output{Text: "no address\n"}}}}
+	_, text := structureOf(t, "job", jobPage{Job: answer[client.Job]{Value: job}, Timeline: timelineOf(job)})
+	if n := strings.Count(text, "no address"); n != 1 {
+		t.Errorf("the reason appears %d times", n)
+	}
+}
+
+func TestOverviewCountsRetryingJobs(t *testing.T) {
+	page := pagesWith("a")["overview"].(overviewPage)
+	page.Status.Value.Counts = &client.Counts{Scheduled: 31, Retrying: 30}
+	if _, text := structureOf(t, "overview", page); !strings.Contains(text, "Retrying 30") || strings.Contains(text, "Scheduled 31") {
+		t.Errorf("the counts are wrong in %q", text)
+	}
+}
+
+func TestOnlyARunSaysThatARestartResumes(t *testing.T) {
+	page := pagesWith("a")["overview"].(overviewPage)
+	for standalone, want := range map[bool]int{false: 0, true: 3} { // the flow twice, and a task
+		page.Standalone = standalone
+		if got := strings.Count(htmlOf(t, "overview", page), "A restart of the run"); got != want {
+			t.Errorf("standalone %t: %d questions say so, want %d", standalone, got, want)
+		}
+	}
+}

@@ -84,17 +84,43 @@ export function submitJob(form) {
   const text = form.querySelector("#payload").value;
   const query = new URLSearchParams(new FormData(form));
   if (!query.get("type")) query.set("type", file ? file.type : typeOfText(text));
-  return post(`/action${form.getAttribute("action")}?${query}`, file ?? text);
+  return sendForm(form, `?${query}`, file ?? text);
+}
+
+/**
+ * Empties the other source of the payload, so that the form shows what it will send.
+ * @param {HTMLElement} changed
+ */
+export function keepOnePayload(changed) {
+  if (changed.id === "payload") document.getElementById("file").value = "";
+  if (changed.id === "file" && changed.files.length > 0) document.getElementById("payload").value = "";
 }
 
 /** @param {HTMLFormElement} form */
 export function resubmitJob(form) {
   // Sending a form's data as such would change its line ends.
-  return post(`/action${form.getAttribute("action")}`, JSON.stringify(Object.fromEntries(new FormData(form))));
+  return sendForm(form, "", JSON.stringify(Object.fromEntries(new FormData(form))));
 }
 
-/** @param {string} text */
+/**
+ * Posts a form, unless it is being sent already.
+ * @param {HTMLFormElement} form
+ * @param {string} query
+ * @param {BodyInit} body
+ */
+async function sendForm(form, query, body) {
+  if (form.ariaBusy) return;
+  form.ariaBusy = "true";
+  await post(`/action${form.getAttribute("action")}${query}`, body);
+  form.ariaBusy = null;
+}
+
+/**
+ * Takes text that starts like an object or an array for JSON, so that a typo in it is refused.
+ * @param {string} text
+ */
 function typeOfText(text) {
+  if (/^\s*[{[]/.test(text)) return "application/json";
   try {
     JSON.parse(text);
     return "application/json";

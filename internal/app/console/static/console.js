@@ -1,17 +1,15 @@
 // Starts the console, and connects clicks, forms and keys to what they do.
 
-import { askAboutFilter, download, resubmitJob, runAction, submitJob } from "./actions.js";
+import { askAboutFilter, download, keepOnePayload, resubmitJob, runAction, submitJob } from "./actions.js";
 import { drawCharts } from "./charts.js";
-import { navigate, poll, refresh, togglePause } from "./page.js";
+import { navigate, poll, refresh, revisit, togglePause } from "./page.js";
 import { selectAll, showSelection } from "./selection.js";
 import { takeToken } from "./server.js";
 
-function start() {
+addEventListener("popstate", () => {
   takeToken();
-  refresh();
-}
-
-addEventListener("popstate", start);
+  revisit();
+});
 addEventListener("storage", poll); // another tab has signed in
 document.addEventListener("visibilitychange", poll);
 document.getElementById("live").addEventListener("click", togglePause);
@@ -26,6 +24,20 @@ document.getElementById("theme").addEventListener("click", () => {
   drawCharts(document.body);
 });
 
+// The first click of a double click can close a dialog or change the page. The second must not select
+// or press what has then come under the pointer.
+/** @type {Element | null} */
+let pressed = null;
+document.addEventListener("mousedown", (event) => {
+  if (event.detail <= 1) pressed = event.target.closest("a[href], button:not(.toast)");
+  else if (pressed) event.preventDefault();
+});
+document.addEventListener("click", (event) => {
+  if (event.detail <= 1 || !pressed?.matches("button")) return;
+  event.preventDefault();
+  event.stopImmediatePropagation();
+}, true);
+
 document.addEventListener("click", (event) => {
   const target = /** @type {HTMLElement | null} */ (event.target.closest("a[href], [data-action], [data-ask], [data-download]"));
   if (target?.dataset.action) {
@@ -39,6 +51,8 @@ document.addEventListener("click", (event) => {
     navigate(target.getAttribute("href"));
   }
 });
+
+document.addEventListener("input", (event) => keepOnePayload(event.target));
 
 document.addEventListener("change", (event) => {
   if (event.target.id === "select-all") selectAll(event.target.checked);
@@ -80,4 +94,5 @@ function nextRow(down) {
   return rows[current < 0 ? 0 : current + (down ? 1 : -1)];
 }
 
-start();
+takeToken();
+refresh();

@@ -6,6 +6,8 @@ import { loadView } from "./server.js";
 
 const refreshInterval = 2000;
 const loadingInterval = 300;
+const maxVisited = 20;
+const listedRow = ":is(#jobs, #letters) a.row";
 
 const page = document.getElementById("page");
 const live = document.getElementById("live");
@@ -17,11 +19,46 @@ let paused = false;
 let latest = 0;
 /** The address whose content is on the page. */
 let shown = "";
+/**
+ * The pages that the reader has left, by address and oldest first, with what was typed and selected.
+ * @type {Map<string, {nodes: Node[], top: number}>}
+ */
+const visited = new Map();
+
+history.scrollRestoration = "manual"; // the browser would scroll before the page is there
 
 /** @param {string} address */
 export function navigate(address) {
   if (address !== location.pathname + location.search) history.pushState(null, "", address);
   return refresh();
+}
+
+/** Shows the page that Back or Forward has reached as the reader left it, and then refreshes it. */
+export function revisit() {
+  const address = location.pathname + location.search;
+  const left = visited.get(address);
+  if (left && address !== shown) {
+    replacePage(address, left.nodes, left.top);
+    drawCharts(page);
+  }
+  return refresh();
+}
+
+/**
+ * @param {string} address
+ * @param {Node[]} nodes
+ * @param {number} top
+ */
+function replacePage(address, nodes, top) {
+  visited.delete(address);
+  // A form that has been sent must not return, because its id is used.
+  if (shown && !page.querySelector("form[aria-busy]")) visited.set(shown, { nodes: [...page.childNodes], top: scrollY });
+  if (visited.size > maxVisited) visited.delete(visited.keys().next().value);
+  const focused = document.activeElement.matches("a") ? document.activeElement.id : "";
+  page.replaceChildren(...nodes);
+  (document.getElementById(focused) ?? page).focus({ preventScroll: true });
+  scrollTo(0, top);
+  shown = address;
 }
 
 export function togglePause() {
@@ -60,6 +97,7 @@ export async function refresh(background = false) {
     if (!content) {
       page.replaceChildren(document.querySelector("template#signed-out").content.cloneNode(true));
       shown = "";
+      visited.clear();
     } else if (address !== shown || !(background && held())) {
       show(address, content);
     }
@@ -82,14 +120,13 @@ export async function refresh(background = false) {
 function show(address, content) {
   content.querySelectorAll("time").forEach(describeTime);
   if (address === shown) {
+    // After an absence the server loads a list again. Until then the old rows hold the position and the selection.
+    const rowsAreLoading = content.querySelector(".loading") && !content.querySelector(listedRow);
+    if (rowsAreLoading && page.querySelector(listedRow)) return;
     // Morphing changes only what differs, so focus and scroll positions stay.
     Idiomorph.morph(page, [...content.childNodes], { morphStyle: "innerHTML", callbacks: { beforeNodeMorphed: keepOwnContent } });
   } else {
-    const focused = document.activeElement.matches("a") ? document.activeElement.id : "";
-    page.replaceChildren(content);
-    (document.getElementById(focused) ?? page).focus({ preventScroll: true });
-    scrollTo(0, 0);
-    shown = address;
+    replacePage(address, [...content.childNodes], 0);
   }
   drawCharts(page);
   showSelection();
