@@ -61,7 +61,8 @@ func (v *version) shell(ctx context.Context, script string) string {
 func (v *version) makeInstall(ctx context.Context, page, tag, helmArgs string) {
 	GinkgoHelper()
 	command := regexp.MustCompile(`make install[^#\n]*`).FindString(v.documented(page, "make install IMAGE=registry.example.com"))
-	out := v.shell(ctx, command+` HELM="$HELM" ARCH=`+runtime.GOARCH+" PULL_SECRET="+pullSecret+" TAG="+tag+" HELM_ARGS='"+helmArgs+"'")
+	// With its own GOFLAGS, the release would compile all that its images have just compiled.
+	out := v.shell(ctx, command+` GOFLAGS="${GOFLAGS:-}" HELM="$HELM" ARCH=`+runtime.GOARCH+" PULL_SECRET="+pullSecret+" TAG="+tag+" HELM_ARGS='"+helmArgs+"'")
 	Expect(out).NotTo(ContainSubstring(sameImageWarning))
 	digest, err := imageRegistry.Digest(imageName, tag)
 	Expect(err).NotTo(HaveOccurred())
