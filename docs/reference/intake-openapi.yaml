@@ -337,7 +337,8 @@ paths:
         Needs the verb `run`. It leaves out any other job that has not failed, is at a worker, or waits for a delay that its handler asked for.
         Keys, limits and a pause still apply.
       parameters:
-        - name: sequence
+        - &sequences
+          name: sequence
           in: query
           required: true
           description: The sequence of a job, as a list gives it. Repeat it for each job.
@@ -585,6 +586,95 @@ paths:
                 type: object
                 required: [scheduled, blocked, runnable, running, deadLetters]
                 additionalProperties: {type: integer, minimum: 0}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/search:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: searchJobs
+      summary: Find jobs by the text of their arguments
+      description: >-
+        Needs the verbs `read-payload` and `browse`. It reads the payloads of unfinished jobs and dead letters, and the kept inputs of succeeded jobs.
+        One request searches for about a quarter of a second, so repeat it with `before` until an answer has no `next`.
+      parameters:
+        - name: contains
+          in: query
+          required: true
+          description: At most 1,024 bytes of text. It matches in any letter case, and also where JSON has escaped it.
+          schema: {type: string, minLength: 1}
+        - {$ref: '#/components/parameters/State'}
+        - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/TypeFilter'}
+        - {$ref: '#/components/parameters/Since'}
+        - {$ref: '#/components/parameters/IDPrefix'}
+        - {name: batch, in: query, description: 'The id of a batch. It narrows the matches, but not the counts.', schema: {type: string}}
+        - {name: before, in: query, description: 'The next of the previous answer.', schema: {type: integer, minimum: 0}}
+        - {$ref: '#/components/parameters/JobLimit'}
+      responses:
+        '200':
+          description: The matches of one step, newest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [items, searched]
+                additionalProperties: false
+                properties:
+                  items: {type: array, items: {$ref: '#/components/schemas/Job'}}
+                  next: {type: integer, minimum: 1, description: 'The before of the following request. It is absent at the end.'}
+                  searched: {type: integer, minimum: 0, description: 'How many jobs this step has searched.'}
+                  reached: {type: string, format: date-time, description: 'When the oldest job of this step was stored.'}
+                  incomplete: {type: boolean, description: 'As in a list. Only the last step sets it.'}
+                  unsearched:
+                    type: object
+                    description: The jobs that this step could not search, by cause.
+                    additionalProperties: false
+                    properties:
+                      notKept: {type: integer, description: 'Succeeded, and the input was not kept or was erased.'}
+                      tooLarge: {type: integer, description: 'Succeeded, and the input was too large to keep.'}
+                      cancelled: {type: integer, description: 'Cancelled or dropped.'}
+                      binary: {type: integer, description: 'The data is not text, and its bytes do not contain the text.'}
+                      damaged: {type: integer}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/arguments:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: listArguments
+      summary: Get the start of the arguments of listed jobs
+      description: >-
+        Needs the verb `browse`, and is empty without `read-payload`. It leaves out a job whose data is gone, above 256 KiB or not text.
+      parameters:
+        - *sequences
+      responses:
+        '200':
+          description: The first 100 characters of each job's data, newest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [items]
+                additionalProperties: false
+                properties:
+                  items:
+                    type: array
+                    items:
+                      type: object
+                      required: [sequence, text]
+                      additionalProperties: false
+                      properties:
+                        sequence: {$ref: '#/components/schemas/Sequence'}
+                        text: {type: string}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -1478,6 +1568,7 @@ components:
         blockedBy: {type: string, description: 'What a blocked job waits for, as text for people. A scheduled job has it too if it waits for something other than a start time, a back-off or a delay.'}
         type: {type: string, description: 'The CloudEvents type, unless it is dev.workpulling.job.'}
         batch: {type: string, description: 'With include=batch, the id of the batch whose member or final step it is, for the owner of that batch and for the verb browse.'}
+        arguments: {type: string, description: 'In a search, the first 100 characters of the data, if it is text.'}
         delayReason: {type: string, description: 'In a list, why the handler delayed a job that now waits.'}
         attempts: {type: integer, minimum: 0}
         reason: {type: string, description: 'Why it is a dead letter.'}

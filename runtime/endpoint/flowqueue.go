@@ -16,6 +16,7 @@ import (
 type flowQueue struct {
 	*store.Adapter
 	epoch          atomic.Uint64 // 0 before the first load
+	writes         atomic.Uint64 // batches so far
 	omittedResults atomic.Uint64 // results that the queue had no room for
 	batches        *batches.Tracker
 	tasks          *taskRecorder
@@ -68,6 +69,7 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobInf
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	batch.Accepts = withoutOccurrences(batch.Accepts)
 	q.tasks.countUntyped(ctx)
+	q.writes.Add(1)
 	result, err := q.Apply(ctx, epoch, batch)
 	if err == nil {
 		q.window.add(&batch)

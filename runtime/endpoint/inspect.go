@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -28,6 +30,8 @@ type jobQueries struct {
 	*controllerState
 	queue   *flowQueue
 	results *resultKeeper
+	// searching admits one step of a search at a time.
+	searching *semaphore.Weighted
 
 	deadLetterTypes deadLetterTypes
 }
@@ -128,13 +132,12 @@ var (
 )
 
 func (jq *jobQueries) list(ctx context.Context, q JobQuery) (JobPage, error) {
-	q.Limit = min(cmp.Or(max(q.Limit, 0), defaultPage), maxPage)
-	unfinished := isPhase(q.State) || q.State == queue.StatusStored || q.State == jobjson.StateRetrying
-	if q.State != "" && !slices.Contains(jobStatuses, q.State) && !unfinished {
-		return JobPage{}, fmt.Errorf("%w: state %q is none of %v and %v", protocol.ErrInvalid, q.State, jobPhases, jobStatuses)
+	if err := checkListedState(q.State); err != nil {
+		return JobPage{}, err
 	}
+	q.Limit = pageSize(q.Limit)
 	read, limit := jq.scanJobs, q.Limit
-	if unfinished {
+	if isUnfinished(q.State) {
 		read = jq.listStored
 	}
 	if q.IDPrefix != "" || q.Type != "" || !q.Since.IsZero() {
@@ -146,6 +149,19 @@ func (jq *jobQueries) list(ctx context.Context, q JobQuery) (JobPage, error) {
 		page.Next = page.Jobs[limit-1].StoreSeq
 	}
 	return page, err
+}
+
+func pageSize(limit int) int { return min(cmp.Or(max(limit, 0), defaultPage), maxPage) }
+
+func checkListedState(state string) error {
+	if state != "" && !slices.Contains(jobStatuses, state) && !isUnfinished(state) {
+		return fmt.Errorf("%w: state %q is none of %v and %v", protocol.ErrInvalid, state, jobPhases, jobStatuses)
+	}
+	return nil
+}
+
+func isUnfinished(state string) bool {
+	return isPhase(state) || state == queue.StatusStored || state == jobjson.StateRetrying
 }
 
 func isPhase(state string) bool { return slices.Contains(jobPhases, delivery.JobPhase(state)) }
@@ -166,11 +182,16 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 		return JobPage{}, err
 	}
 	page := JobPage{Jobs: q.filter(jobs), Next: next}
-	if listsConfirmed := q.State == "" || q.State == queue.StatusConfirmed; !listsConfirmed || !jq.results.enabled() {
-		return page, nil
-	}
-	page.Incomplete, err = jq.results.evictedSince(ctx, q.Since)
+	page.Incomplete, err = jq.lacksEvicted(ctx, q)
 	return page, err
+}
+
+// lacksEvicted returns JobPage.Incomplete.
+func (jq *jobQueries) lacksEvicted(ctx context.Context, q JobQuery) (bool, error) {
+	if listsConfirmed := q.State == "" || q.State == queue.StatusConfirmed; !listsConfirmed || !jq.results.enabled() {
+		return false, nil
+	}
+	return jq.results.evictedSince(ctx, q.Since)
 }
 
 // summarize adds what the Controller knows about the stored jobs.
@@ -289,8 +310,7 @@ func describeEach[T any](ctx context.Context, q *flowQueue, items []T, seqOf fun
 
 func (jq *jobQueries) busiestKeys(ctx context.Context, limit int) ([]KeySummary, error) {
 	var stats []delivery.KeyStats
-	limit = min(cmp.Or(max(limit, 0), defaultPage), maxPage)
-	if err := jq.whileRunning(ctx, func() { stats = jq.controller.BusiestKeys(limit) }); err != nil {
+	if err := jq.whileRunning(ctx, func() { stats = jq.controller.BusiestKeys(pageSize(limit)) }); err != nil {
 		return nil, err
 	}
 	infos, err := describeEach(ctx, jq.queue, stats, func(k delivery.KeyStats) int64 { return k.StoreSeq })

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
@@ -35,6 +36,16 @@ type JobSummary struct {
 	BlockedBy string
 	// DelayReason says why the handler delayed a job that now waits. It is not stored.
 	DelayReason string
+	// Arguments is the start of the job's data. Only a search sets it.
+	Arguments string
+}
+
+// InState reports whether the job fits a JobQuery's State.
+func (j *JobSummary) InState(state string) bool {
+	if state == jobjson.StateRetrying {
+		return j.Retrying()
+	}
+	return state == "" || state == j.Status || state == string(j.Phase)
 }
 
 // Retrying reports whether the job is unfinished and has failed, even if that used no attempt.

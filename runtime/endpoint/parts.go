@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	"golang.org/x/sync/semaphore"
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/runtime/batches"
@@ -51,7 +52,7 @@ func (p *Producer) buildParts() {
 	p.orphans = orphanTracker{maintenance: m, minAge: o.OrphanAge, countEvery: o.OrphansEvery}
 	p.room = roomWatcher{maintenance: m, controllerState: state, step: p.step}
 	p.results = resultKeeper{maintenance: m, bounds: o.Results, trim: make(chan struct{}, 1)}
-	p.queries = jobQueries{controllerState: state, queue: p.queue, results: &p.results}
+	p.queries = jobQueries{controllerState: state, queue: p.queue, results: &p.results, searching: semaphore.NewWeighted(1)}
 	p.requests = jobRequests{jobQueries: &p.queries, step: p.step}
 	p.unique.locks = map[protocol.KeyHash]*nameLock{}
 	p.ownerRead = newSharedRead[queue.Owner]()

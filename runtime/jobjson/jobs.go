@@ -48,6 +48,8 @@ type Job struct {
 	StartedAt       time.Time `json:"startedAt,omitzero"`
 	EndedAt         time.Time `json:"endedAt,omitzero"`
 	DurationSeconds float64   `json:"durationSeconds,omitempty"`
+	// Arguments is the start of the job's data. Only a search sets it.
+	Arguments string `json:"arguments,omitempty"`
 
 	// The other fields are not set in a list. NextTry is when the job's back-off ends.
 	NextTry         time.Time `json:"nextTry,omitzero"`

@@ -17,9 +17,7 @@ func Narrowed(q endpoint.JobQuery) bool {
 
 // matchesMember checks a batch's job against a query.
 func matchesMember(q endpoint.JobQuery, job endpoint.JobSummary) bool {
-	retries := q.State == jobjson.StateRetrying && job.Retrying()
-	inState := q.State == "" || q.State == job.Status || q.State == string(job.Phase) || retries
-	return inState && q.Matches(job)
+	return job.InState(q.State) && q.Matches(job)
 }
 
 // statePrefix is sent until 0.9, because producers of 0.7 demand it before the state of a filter with a type or a time.

@@ -1,6 +1,10 @@
 package queue
 
-import "context"
+import (
+	"context"
+
+	"github.com/workpulling/workpulling/internal/base/history"
+)
 
 // These interfaces describe the store rather than its jobs, and are optional for any queue.
 
@@ -22,6 +26,25 @@ type Roomy interface {
 type BulkLookup interface {
 	// KnowsIDs reports for each id, in order, whether Lookup finds it.
 	KnowsIDs(ctx context.Context, ids []string) ([]bool, error)
+}
+
+// InputScanner is implemented by back-ends whose jobs can be searched.
+type InputScanner interface {
+	// ScanInputs returns at most limit jobs with a sequence below before, newest first. Both are at least 1.
+	ScanInputs(ctx context.Context, before int64, limit int) (InputPage, error)
+}
+
+// InputPage is the answer of ScanInputs. It can be empty and still have a successor.
+type InputPage struct {
+	Jobs []JobInput
+	// Next is the before of the following call, or 0 at the end.
+	Next int64
+}
+
+// JobInput is a job in any state, with the input that its success has kept. Accepted may be false for an accepted job.
+type JobInput struct {
+	JobInfo
+	Input history.Part
 }
 
 // Owner identifies the writer that called Load last.

@@ -169,6 +169,13 @@ func (a *Adapter) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queu
 	return jobs, next, err
 }
 
+// ScanInputs implements queue.InputScanner.
+func (a *Adapter) ScanInputs(ctx context.Context, before int64, limit int) (queue.InputPage, error) {
+	return get(ctx, a, func(ctx context.Context, q queue.InputScanner) (queue.InputPage, error) {
+		return q.ScanInputs(ctx, before, limit)
+	})
+}
+
 // ReadTypes returns the queue.Row.Type of each sequence. A plain queue knows it only of unsettled jobs.
 func (a *Adapter) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
 	if !a.hasFeatures {

@@ -26,6 +26,7 @@ var _ interface {
 	queue.FeatureQueue
 	queue.BulkLookup
 	queue.Immediate
+	queue.InputScanner
 	queue.Roomy
 	queue.Shared
 } = (*Adapter)(nil)

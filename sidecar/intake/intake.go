@@ -163,6 +163,8 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 	route("GET /v1/flows/{flow}/jobs/{id}", i.onJobs(i.lookUp), jobs.ToLookUp...)
 	route("GET /v1/flows/{flow}/capabilities", i.onJobs(showCapabilities), jobs.ToGetCapabilities...)
 	route("GET /v1/flows/{flow}/jobs", i.onJobs(listJobs), jobs.ToList...)
+	route("GET /v1/flows/{flow}/search", i.onJobs(i.searchJobs), jobs.ToReadPayload...)
+	route("GET /v1/flows/{flow}/arguments", i.onJobs(listArguments), jobs.ToList...)
 	route("GET /v1/flows/{flow}/status", i.onJobs(i.showStatus), jobs.ToList...)
 	route("GET /v1/flows/{flow}/counts", i.onJobs(showCounts), jobs.ToList...)
 	route("GET /v1/flows/{flow}/keys", i.onJobs(listKeys), jobs.ToList...)

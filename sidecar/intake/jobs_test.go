@@ -24,7 +24,7 @@ type roles map[string][]string
 var users = roles{
 	"alice": {"create", "get"}, "bob": {"create", "get"}, "blind": {"create"}, "web": {"create"},
 	"keeper": {"create", "get", "list", "update", "delete", "read", "export", "import"},
-	"reader": {"read-result"}, "canceller": {"cancel"},
+	"reader": {"read-result"}, "canceller": {"cancel"}, "payloads": {"read-payload"},
 	"admin": transport.Verbs(), "pod": transport.Verbs(),
 	"shop": {"create", "get", "browse", "share"}, "tasks": {"create", "get", "browse", "share"}, "person": {"create", "get", "browse"},
 	"shop-before": {"create", "get"},

@@ -196,6 +196,7 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 	d.backUp(t, g)
 	operateJobs(t, func(h http.Handler) http.Handler { return d.watch(t, h) })
 	operateBatches(t, func(h http.Handler) http.Handler { return d.watch(t, h) })
+	search(t, func(h http.Handler) http.Handler { return d.watch(t, h) })
 	d.runSchedules(t, g)
 	d.requireAll(t)
 }

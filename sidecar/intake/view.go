@@ -18,7 +18,7 @@ func summaryView(job endpoint.JobSummary) jobjson.Job {
 		ID: job.MessageID, Sequence: job.StoreSeq, State: job.Status, Phase: string(job.Phase), BlockedBy: job.BlockedBy, Attempts: job.Attempts,
 		Worker: job.Worker, Running: job.Phase == delivery.JobRunning, CancelRequested: job.CancelRequested,
 		Key: job.Schedule.Key, Priority: job.Schedule.Priority.String(), NotBefore: job.Schedule.NotBefore.UTC(), Expires: job.Schedule.Expires.UTC(),
-		StoredAt: displayTime(job.StoredAt), PayloadBytes: job.PayloadBytes, DelayReason: job.DelayReason,
+		StoredAt: displayTime(job.StoredAt), PayloadBytes: job.PayloadBytes, DelayReason: job.DelayReason, Arguments: job.Arguments,
 		Type: job.Type, StartedAt: displayTime(job.StartedAt), EndedAt: displayTime(job.EndedAt),
 	}
 	if !job.StartedAt.IsZero() {

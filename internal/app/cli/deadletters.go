@@ -89,7 +89,9 @@ func listDeadLettersCommand(target *targetFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printPage(cmd, out, page, "dead letters", listDeadLetters)
+			return printPage(cmd, out, page, "dead letters", func(letters []client.DeadLetter) table {
+				return listDeadLetters(letters, argumentsOf(cmd, flow, letters, func(letter client.DeadLetter) int64 { return letter.Sequence }))
+			})
 		}
 		groups, err := findGroups(cmd.Context(), flow, []client.DeadLetterFilter{filter})
 		if err != nil {
@@ -100,10 +102,10 @@ func listDeadLettersCommand(target *targetFlags) *cobra.Command {
 	return cmd
 }
 
-func listDeadLetters(letters []client.DeadLetter) table {
-	t := table{{"ID", "FAILED", "ATTEMPTS", "REASON", "TYPE"}}
+func listDeadLetters(letters []client.DeadLetter, arguments map[int64]string) table {
+	t := table{{"ID", "FAILED", "ATTEMPTS", "REASON", "TYPE", "ARGUMENTS"}}
 	for _, letter := range letters {
-		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), jobtext.Failure(letter.Reason), letter.Type)
+		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), jobtext.Failure(letter.Reason), letter.Type, arguments[letter.Sequence])
 	}
 	return t.compact()
 }

@@ -84,7 +84,12 @@ func listJobsCommand(target *targetFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use: "list FLOW", Aliases: []string{"ls"}, Short: "List a flow's jobs, oldest first", Args: usageArgs(cobra.ExactArgs(1)),
-		Example: `  # What is running now
+		Long: `--contains searches the arguments of unfinished jobs, dead letters, and succeeded jobs whose input is kept, and lists
+the newest first. It needs the right to read payloads. With that right, a table also shows the start of each job's arguments.`,
+		Example: `  # What happened to the mail for this address
+  workpulling jobs list orders --contains ana@example.com
+
+  # What is running now
   workpulling jobs list orders --state running
 
   # The jobs that have failed and will run again, with the reason
@@ -100,17 +105,27 @@ func listJobsCommand(target *targetFlags) *cobra.Command {
   workpulling jobs list orders --state unfinished --key acme --limit 0`,
 	}
 	checkFilter := addJobFilter(cmd, &filter, jobStates)
+	contains := cmd.Flags().String("contains", "", "only jobs whose arguments contain this `text`, in any letter case")
 	pages.add(cmd)
 	out.add(cmd)
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, _ []string) error {
-		if err := checkFilter(); err != nil {
+		if err := cmp.Or(checkFilter(), refuseEmpty(cmd, "contains")); err != nil {
 			return err
+		}
+		if *contains != "" {
+			return searchJobs(cmd, flow, *contains, filter, pages, out)
 		}
 		page, err := collect(cmd.Context(), pages, filter, flow.Jobs)
 		if err != nil {
 			return err
 		}
-		err = printPage(cmd, out, page, "jobs", listJobs)
+		err = printPage(cmd, out, page, "jobs", func(jobs []client.Job) table {
+			texts := argumentsOf(cmd, flow, jobs, func(job client.Job) int64 { return job.Sequence })
+			for i := range jobs {
+				jobs[i].Arguments = texts[jobs[i].Sequence]
+			}
+			return listJobs(jobs)
+		})
 		if page.Next != 0 && out.format == "" {
 			fmt.Fprintln(cmd.ErrOrStderr(), "The oldest jobs come first. For newer ones, use --since, as in --since 10m, or select by --state or --type.")
 		}

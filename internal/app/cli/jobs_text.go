@@ -19,12 +19,12 @@ import (
 
 // listJobs gets new columns at the end, because scripts count the released ones.
 func listJobs(jobs []client.Job) table {
-	t := table{{"ID", "STATE", "KEY", "PRIORITY", "AGE", "FAILURES", "WORKER", "REASON", "TYPE", "TOOK"}}
+	t := table{{"ID", "STATE", "KEY", "PRIORITY", "AGE", "FAILURES", "WORKER", "REASON", "TYPE", "TOOK", "ARGUMENTS"}}
 	for _, job := range jobs {
 		reason := cmp.Or(jobtext.Failure(job.Reason), job.BlockedBy, unlessZero("delayed: %s", jobtext.Failure(job.DelayReason)),
 			jobtext.Failure(job.LastFailure.Reason))
 		t.add(job.ID, jobjson.Word(cmp.Or(job.Phase, job.State)), job.Key, unusualPriority(job), age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
-			reason, job.Type, jobDuration(job))
+			reason, job.Type, jobDuration(job), job.Arguments)
 	}
 	return t.compact()
 }

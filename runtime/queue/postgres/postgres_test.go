@@ -253,6 +253,10 @@ func (p *pair) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobInf
 	return p.next().ScanJobs(ctx, scan)
 }
 
+func (p *pair) ScanInputs(ctx context.Context, before int64, limit int) (queue.InputPage, error) {
+	return p.next().ScanInputs(ctx, before, limit)
+}
+
 func (p *pair) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
 	return p.next().ReadResult(ctx, messageID)
 }

@@ -6,7 +6,7 @@ import "strings"
 type featureStatements struct {
 	setCheckpoints, addAttempts    string
 	clearHistories                 string
-	inspect, describe              string
+	inspect, describe, scanInputs  string
 	scanIDs, scanJobs, scanDead    string
 	insertOutcomes, updateOutcomes string
 	deleteOutcomes, withResults    string
@@ -65,6 +65,12 @@ func featureStatementsOf(in func(string) string) featureStatements {
 				CROSS JOIN LATERAL (SELECT seq AS n, history FROM $S.ids WHERE $BY_ID) AS i) AS u
 			CROSS JOIN LATERAL ` + currentEntry),
 		describe: in(`SELECT e.*, ` + isAccepted + ` FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL ` + currentEntry),
+		// Every job has a tombstone, so those choose the range. An unsettled job's own row replaces it.
+		scanInputs: in(`WITH tombstones AS MATERIALIZED (
+				SELECT $ENTRY, history[1:1] FROM $S.ids WHERE flow = $1 AND seq < $2 ORDER BY flow DESC, seq DESC LIMIT $3),
+			unsettled AS MATERIALIZED (
+				SELECT $JOB, NULL::bytea[] FROM $S.jobs WHERE flow = $1 AND seq >= (SELECT min(seq) FROM tombstones) AND seq < $2 ORDER BY flow DESC, seq DESC)
+			SELECT * FROM unsettled UNION ALL SELECT * FROM tombstones WHERE seq NOT IN (SELECT seq FROM unsettled)`),
 		scanIDs:  scan(`$S.ids WHERE`),
 		scanJobs: scan(`$S.jobs WHERE`),
 		scanDead: scan(`$S.jobs WHERE status = 2 AND`),

@@ -103,6 +103,7 @@ func Run(t *testing.T, b Backend) {
 		{"Inspection", inspections},
 		{"Results", results},
 		{"FinishedJobs", finishedJobs},
+		{"Inputs", inputs},
 		{"Callbacks", callbacks},
 		{"Metadata", metadata},
 		{"Combinations", combinations},

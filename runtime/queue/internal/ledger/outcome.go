@@ -3,6 +3,7 @@ package ledger
 import (
 	"bytes"
 
+	"github.com/workpulling/workpulling/internal/base/history"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -116,6 +117,23 @@ func (e *Entry) History(stored []queue.Attempt) []queue.Attempt {
 		return stored
 	}
 	return MergeHistory(stored, cutAttempt(e.Outcome.Last)) // which copies it
+}
+
+// WithInput returns the job with a copy of its kept input. It calls stored only if that can be stored apart.
+func (e *Entry) WithInput(stored func(seq int64) []queue.Attempt) queue.JobInput {
+	job := queue.JobInput{JobInfo: e.Info()}
+	switch {
+	case e.Status != Confirmed || e.Forgotten():
+	case e.Outcome != nil && e.Outcome.InHistory:
+		job.Input = copyPart(e.Outcome.Last.Input, history.MaxInputBytes)
+	default:
+		for _, attempt := range stored(e.StoreSeq) {
+			if attempt.Input.Exists() {
+				job.Input = copyPart(attempt.Input, history.MaxInputBytes)
+			}
+		}
+	}
+	return job
 }
 
 // Result returns a copy of the job's result, or the zero value. A store adds a body that it keeps apart.

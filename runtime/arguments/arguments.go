@@ -1,0 +1,97 @@
+// Package arguments reads a job's data as the text that a person would search for.
+package arguments
+
+import (
+	"bytes"
+	"encoding/json/jsontext"
+	"fmt"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/transform"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+const (
+	// MaxTextBytes bounds the text of a search.
+	MaxTextBytes = 1 << 10
+	// maxExcerpt is in characters.
+	maxExcerpt = 100
+)
+
+// lenient accepts what other languages' encoders write, such as half of a surrogate pair.
+var lenient = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
+
+// Matcher finds one text. It is not safe for concurrent use.
+type Matcher struct {
+	text   []byte
+	caser  cases.Caser
+	folded []byte
+}
+
+// NewMatcher returns an error that wraps protocol.ErrInvalid for a text that cannot be searched for.
+func NewMatcher(text string) (*Matcher, error) {
+	if text == "" || len(text) > MaxTextBytes || !utf8.ValidString(text) {
+		return nil, fmt.Errorf("%w: the text to search for must be 1 to %d bytes of UTF-8", protocol.ErrInvalid, MaxTextBytes)
+	}
+	m := &Matcher{caser: cases.Fold()}
+	m.text = bytes.Clone(m.fold([]byte(text)))
+	return m, nil
+}
+
+// Matches reports whether data contains the text in any letter case, as it stands or within a JSON string.
+// Such a string can hold JSON again, as a Celery message or a forwarded webhook does.
+func (m *Matcher) Matches(data []byte) bool {
+	if bytes.Contains(m.fold(data), m.text) {
+		return true
+	}
+	if !hasEscapes(data) {
+		return false
+	}
+	for decoder := jsontext.NewDecoder(bytes.NewBuffer(data), lenient...); ; {
+		token, err := decoder.ReadToken()
+		if err != nil { // the end, or data that is not JSON
+			return false
+		}
+		if token.Kind() == '"' && m.Matches([]byte(token.String())) {
+			return true
+		}
+	}
+}
+
+func hasEscapes(data []byte) bool { return bytes.IndexByte(data, '\\') >= 0 }
+
+// fold returns the form in which texts are compared. It is valid until the next call.
+func (m *Matcher) fold(data []byte) []byte {
+	m.folded = append(m.folded[:0], data...)
+	for i, b := range data { // most data is ASCII, for which the Caser takes most of a search's time
+		if b >= utf8.RuneSelf {
+			m.folded, _, _ = transform.Append(m.caser, m.folded[:0], norm.NFC.Bytes(data)) // invalid bytes pass through
+			break
+		}
+		if 'A' <= b && b <= 'Z' {
+			m.folded[i] += 'a' - 'A'
+		}
+	}
+	return m.folded
+}
+
+// Excerpt returns the start of data, or "" unless it is text. JSON loses its spaces and needless escapes.
+func Excerpt(data []byte) string {
+	if !IsText(data) {
+		return ""
+	}
+	if compact, err := jsontext.AppendFormat(nil, data, lenient...); err == nil {
+		data = compact
+	}
+	start := []rune(string(data[:min(len(data), (maxExcerpt+1)*utf8.UTFMax)]))
+	if len(start) > maxExcerpt {
+		return string(start[:maxExcerpt]) + "…"
+	}
+	return string(start)
+}
+
+// IsText is false for data that can hold a text in a form that Matches does not see, such as an archive.
+func IsText(data []byte) bool { return utf8.Valid(data) && bytes.IndexByte(data, 0) < 0 }
