@@ -204,6 +204,8 @@ func TestSignedOutMissingAndDisconnectedStates(t *testing.T) {
 	b.sees("[id^=result]", "spec.results")
 
 	b.press("/nothing" + kb.Enter)
+	b.sees("main", "0 matches")
+	b.do(chromedp.Navigate(ui.origin + "/flows/orders/job?id=nothing"))
 	b.sees("main", `has no job "nothing"`)
 	b.do(chromedp.Navigate(ui.origin + "/flows/typo"))
 	b.sees("main", "Not found")
@@ -253,11 +255,11 @@ func (b *tab) checkPages(origin, flow, id string) {
 		base := "/flows/" + flow
 		for name, path := range map[string]string{
 			"flows": "/", "overview": base, "jobs": base + "/jobs", "job": base + "/job?id=" + url.QueryEscape(id),
-			"dead-letters": base + "/dead-letters", "submit": base + "/submit", "batches": base + "/batches",
+			"dead-letters": base + "/dead-letters", "submit": base + "/submit", "search": base + "/search?text=x", "batches": base + "/batches",
 			"batch": base + "/batch?id=" + url.QueryEscape(strings.TrimPrefix(id, "shop|")), "edit": base + "/edit?id=" + url.QueryEscape(id),
 		} {
 			b.do(chromedp.Navigate(origin + path))
-			b.awaits("!!document.querySelector('main .card') && !document.querySelector('.loading, [data-load]:empty:not(details *)')", Equal("true"))
+			b.awaits("!!document.querySelector('main .card') && !document.querySelector('.loading, [data-load]:empty:not(details *), [data-state=running]')", Equal("true"))
 			b.screenshot(fmt.Sprintf("%s-%s-%d", name, look.theme, look.width))
 			b.awaits("[...document.querySelectorAll('html, .card')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.innerText)", BeEmpty())
 		}

@@ -30,6 +30,7 @@ func TestCancelAllActsOnTheTypedFilterAndTheCountedJobs(t *testing.T) {
 	b.sees("#tab-jobs", "21")
 
 	b.press("/shop|b-1x" + kb.Enter)
+	b.sees("#search-progress", "0 matches")
 	b.click("#find-prefix")
 	b.sees("#jobs", "No unfinished jobs match this filter")
 	b.click("#filter [name=prefix]")

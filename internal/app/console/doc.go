@@ -10,5 +10,6 @@
 //   - Data and actions need the launch's token in a header. It is never a cookie, which a browser
 //     would send to every port of the host.
 //   - Text from a flow reaches a page only through html/template, and bytes only as a download.
-//   - The console asks a flow nothing unless a page asks, and all pages share each answer.
+//   - The console asks a flow nothing unless a page asks, and all pages share each answer, except
+//     for the steps of a search.
 package console

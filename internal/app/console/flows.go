@@ -46,6 +46,8 @@ type flowPage struct {
 	Denied denials
 	// Standalone is set for a run on this machine, which forgets a suspension when it ends.
 	Standalone bool
+	// Sought is the text of the search that has led to the page.
+	Sought string
 }
 
 // denials say why the reader lacks each of the client.Rights, and are empty for the others.
@@ -99,7 +101,7 @@ func (s *Server) flowPage(r *http.Request, tab string) flowPage {
 		return flowStatus{status, s.history.record(status)}, nil
 	})
 	rights := cached(r.Context(), s.cache, cacheKey{flow: name, kind: "rights"}, review, s.client.Flow(name).Rights)
-	return flowPage{Flow: name, Tab: tab, Status: status, Denied: denialsOf(rights), Standalone: s.client.Standalone()}
+	return flowPage{Flow: name, Tab: tab, Status: status, Denied: denialsOf(rights), Standalone: s.client.Standalone(), Sought: r.URL.Query().Get("text")}
 }
 
 type overviewPage struct {

@@ -31,7 +31,7 @@ type jobsPage struct {
 	flowPage
 	Filter jobFilter
 	Place  place
-	Jobs   answer[client.Page[client.Job]]
+	Jobs   answer[listing[client.Job]]
 }
 
 // States returns the states to choose from. Only a batch has jobs whose outcome is unknown, and
@@ -68,16 +68,19 @@ func (s *Server) jobsView(r *http.Request) (string, any) {
 }
 
 // listJobs returns the jobs of a page's filter and place.
-func (s *Server) listJobs(r *http.Request, page jobsPage) answer[client.Page[client.Job]] {
+func (s *Server) listJobs(r *http.Request, page jobsPage) answer[listing[client.Job]] {
 	flow, filter, at, key := s.client.Flow(page.Flow), page.Filter, page.Place, cacheKey{page.Flow, page.Tab + "-list", r.URL.RawQuery}
-	return cached(r.Context(), s.cache, key, scan, func(ctx context.Context) (client.Page[client.Job], error) {
+	return cached(r.Context(), s.cache, key, scan, func(ctx context.Context) (listing[client.Job], error) {
 		list := func(after int64, limit int) (client.Page[client.Job], error) {
 			return flow.Jobs(ctx, filter.JobFilter, after, limit)
 		}
+		cut := cutBySequence(func(job client.Job) int64 { return job.Sequence })
 		if filter.Batch != "" {
-			return readPage(s, key, at, list, cutByPosition(list))
+			cut = cutByPosition(list)
 		}
-		return readPage(s, key, at, list, cutBySequence(func(job client.Job) int64 { return job.Sequence }))
+		earlier := previous[listing[client.Job]](s.cache, key)
+		jobs, err := readPage(s, earlier.Next, at, list, cut)
+		return earlier.followedBy(ctx, jobs, jobKey, s.argumentsReaderOf(page.flowPage)), err
 	})
 }
 
@@ -120,12 +123,12 @@ func placeOf(r *http.Request) (p place) {
 	return p
 }
 
-// readPage reads a page in either order. A search starts where that for the cached answer ended.
-func readPage[T any](s *Server, key cacheKey, at place, list lister[T], cut cutter[T]) (client.Page[T], error) {
+// readPage reads a page in either order. hint is the Next of the page's previous answer, or 0.
+func readPage[T any](s *Server, hint int64, at place, list lister[T], cut cutter[T]) (client.Page[T], error) {
 	if at.Order == oldestFirst {
 		return fillPage(s, at.Cursor, list)
 	}
-	return newestPage(list, cut, at.Cursor, previous[client.Page[T]](s.cache, key).Next)
+	return newestPage(list, cut, at.Cursor, hint)
 }
 
 // fillPage joins the pages of a producer, which can be short or empty under a filter. It stops early
@@ -150,7 +153,7 @@ type deadLettersPage struct {
 	Type    string
 	Place   place
 	Groups  answer[deadLetterGroups]
-	Letters answer[client.Page[client.DeadLetter]]
+	Letters answer[listing[client.DeadLetter]]
 }
 
 // Link is like that of a jobsPage.
@@ -200,13 +203,16 @@ func (s *Server) deadLettersView(r *http.Request) (string, any) {
 	page := deadLettersPage{flowPage: s.flowPage(r, "dead-letters"), Group: r.URL.Query().Get("group"), Type: r.URL.Query().Get("type"), Place: placeOf(r)}
 	flow, filter, at := s.client.Flow(page.Flow), client.DeadLetterFilter{Group: page.Group, Type: page.Type}, page.Place
 	key := cacheKey{page.Flow, "dead-letters", r.URL.RawQuery}
-	page.Letters = cached(r.Context(), s.cache, key, scan, func(ctx context.Context) (client.Page[client.DeadLetter], error) {
-		return readPage(s, key, at, func(after int64, limit int) (client.Page[client.DeadLetter], error) {
+	readArguments := s.argumentsReaderOf(page.flowPage)
+	page.Letters = cached(r.Context(), s.cache, key, scan, func(ctx context.Context) (listing[client.DeadLetter], error) {
+		earlier := previous[listing[client.DeadLetter]](s.cache, key)
+		letters, err := readPage(s, earlier.Next, at, func(after int64, limit int) (client.Page[client.DeadLetter], error) {
 			if filter.Group != "" && at.Order != oldestFirst { // the client filters after the limit
 				limit = scanPageSize
 			}
 			return flow.DeadLetters(ctx, filter, after, limit)
 		}, cutBySequence(func(letter client.DeadLetter) int64 { return letter.Sequence }))
+		return earlier.followedBy(ctx, letters, letterKey, readArguments), err
 	})
 	page.Groups = cached(r.Context(), s.cache, cacheKey{page.Flow, "groups", filter.Type}, scan, func(ctx context.Context) (deadLetterGroups, error) {
 		groups, err := flow.DeadLetterBreakdowns(ctx, client.DeadLetterFilter{Type: filter.Type})

@@ -117,6 +117,7 @@ func (s *Server) handler() http.Handler {
 		"/flows/{flow}/batches":      s.batchesView,
 		"/flows/{flow}/batch":        s.batchView,
 		"/flows/{flow}/edit":         s.editView,
+		"/flows/{flow}/search":       s.searchView,
 		"/flows/{flow}/submit":       s.submitView,
 	} {
 		mux.HandleFunc("GET "+path, s.serveFrame)
@@ -128,6 +129,7 @@ func (s *Server) handler() http.Handler {
 	mux.Handle("GET /flows/{$}", http.RedirectHandler("/", http.StatusFound))
 	mux.Handle("GET /view/flows/{flow}/content/{part}", s.requireToken(view(s.contentView)))
 	mux.Handle("GET /view/flows/{flow}/edit-form", s.requireToken(view(s.editFormView)))
+	mux.Handle("GET /view/flows/{flow}/search-step", s.requireToken(http.HandlerFunc(s.serveSearchStep)))
 	mux.Handle("GET /download/flows/{flow}/{part}", s.requireToken(http.HandlerFunc(s.serveDownload)))
 	mux.Handle("GET /download/flows/{flow}/batch", s.requireToken(http.HandlerFunc(s.serveBatchResults)))
 	mux.Handle("GET /question/flows/{flow}/cancel", s.requireToken(http.HandlerFunc(s.serveCancelQuestion)))

@@ -38,6 +38,7 @@ func TestRequestsNeedTokenHostAndOrigin(t *testing.T) {
 		"token of another launch":    {"GET", own + "/view/flows/a", earlier.token, "", 401},
 		"content without a token":    {"GET", own + "/view/flows/a/content/payload?id=1", "", "", 401},
 		"form without a token":       {"GET", own + "/view/flows/a/edit-form?id=1", "", "", 401},
+		"search without a token":     {"GET", own + "/view/flows/a/search-step?text=1", "", "", 401},
 		"edits that are no form":     {"POST", own + "/action/flows/a/resubmit", s.token, own, 400},
 		"download without a token":   {"GET", own + "/download/flows/a/payload?id=1", "", "", 401},
 		"question without a token":   {"GET", own + "/question/flows/a/cancel", "", "", 401},

@@ -40,8 +40,13 @@ func pagesWith(text string) map[string]any {
 	overview.addWorkers(status.Live.Workers)
 	jobs := jobsPage{flowPage: page, Filter: jobFilter{client.JobFilter{State: "stored", Key: text, IDPrefix: text, Batch: text, Type: text}}}
 	jobs.Jobs.Value.Items = []client.Job{job}
+	jobs.Jobs.Value.arguments = map[rowKey]string{{id: text}: text}
+	step := searchStep{jobsPage: jobs}
+	search := searchPage{flowPage: page}
+	search.Sought = "x" + text
 	letters := deadLettersPage{flowPage: page, Group: text}
 	letters.Letters.Value.Items = []client.DeadLetter{{ID: text, Reason: text, Type: text}}
+	letters.Letters.Value.arguments = jobs.Jobs.Value.arguments
 	letters.Groups.Value = summarizeGroups([]client.DeadLetterBreakdown{
 		{Reason: text, Count: 3, Types: map[string]int{text: 2, text + "2": 1}},
 	}, epoch)
@@ -53,7 +58,7 @@ func pagesWith(text string) map[string]any {
 	form := editForm{Flow: "a"}
 	form.Value.Event = client.Event{ContentType: text, Key: text, Attributes: map[string]string{text: text}}
 	return map[string]any{
-		"batches": batches, "batch": batch, "edit-form": form,
+		"batches": batches, "batch": batch, "edit-form": form, "search": search, "search-step": step,
 		"frame": text, "flows": answer[[]client.Status]{Value: []client.Status{status}}, "overview": overview, "jobs": jobs,
 		"job": jobPage{flowPage: page, ID: text, Job: answer[client.Job]{Value: job}, Timeline: timelineOf(job)}, "dead-letters": letters,
 		"problem": &client.Error{Kind: client.ErrForbidden, Message: text},

@@ -2,7 +2,8 @@
 
 import { askAboutFilter, download, keepOnePayload, resubmitJob, runAction, submitJob } from "./actions.js";
 import { drawCharts } from "./charts.js";
-import { navigate, poll, refresh, revisit, togglePause } from "./page.js";
+import { navigate, navigateAfresh, poll, redirect, refresh, revisit, togglePause } from "./page.js";
+import { continueSearch, stopSearch } from "./search.js";
 import { selectAll, showSelection } from "./selection.js";
 import { takeToken } from "./server.js";
 
@@ -40,7 +41,11 @@ document.addEventListener("click", (event) => {
 
 document.addEventListener("click", (event) => {
   const target = /** @type {HTMLElement | null} */ (event.target.closest("a[href], [data-action], [data-ask], [data-download]"));
-  if (target?.dataset.action) {
+  if (event.target.id === "stop-search") {
+    stopSearch();
+  } else if (event.target.matches("#continue-search, #more-matches")) {
+    continueSearch(redirect);
+  } else if (target?.dataset.action) {
     runAction(target);
   } else if (target?.dataset.ask) {
     askAboutFilter(target);
@@ -66,9 +71,10 @@ document.addEventListener("submit", (event) => {
   const form = /** @type {HTMLFormElement} */ (event.target);
   if (form.method === "dialog") return;
   event.preventDefault();
-  if (form.id === "resubmit") resubmitJob(form);
-  else if (form.method === "post") submitJob(form);
-  else navigate(`${form.getAttribute("action")}?${new URLSearchParams(new FormData(form))}`);
+  if (form.id === "resubmit") return resubmitJob(form);
+  if (form.method === "post") return submitJob(form);
+  const address = `${form.getAttribute("action")}?${new URLSearchParams(new FormData(form))}`;
+  return form.id === "find" ? navigateAfresh(address) : navigate(address);
 });
 
 document.addEventListener("keydown", (event) => {
@@ -82,6 +88,7 @@ document.addEventListener("keydown", (event) => {
   event.preventDefault();
   if (target.matches("input, .row")) target.focus();
   else target.click();
+  if (target.matches("input")) target.select(); // typing replaces the last search
 });
 
 /**

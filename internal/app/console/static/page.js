@@ -1,8 +1,10 @@
 // Shows the page of the current address, and keeps it up to date.
 
 import { drawCharts } from "./charts.js";
+import { followPage } from "./search.js";
 import { showSelection } from "./selection.js";
 import { loadView } from "./server.js";
+import { describeTimes } from "./time.js";
 
 const refreshInterval = 2000;
 const loadingInterval = 300;
@@ -33,6 +35,25 @@ export function navigate(address) {
   return refresh();
 }
 
+/**
+ * Shows an address with none of the content that the page has now, even if it is the current one.
+ * @param {string} address
+ */
+export function navigateAfresh(address) {
+  if (address === shown) shown = "";
+  return navigate(address);
+}
+
+/**
+ * Puts an address in the place of the current one, to which Back then does not return.
+ * @param {string} address
+ */
+export function redirect(address) {
+  history.replaceState(null, "", address);
+  shown = "";
+  return refresh();
+}
+
 /** Shows the page that Back or Forward has reached as the reader left it, and then refreshes it. */
 export function revisit() {
   const address = location.pathname + location.search;
@@ -59,6 +80,7 @@ function replacePage(address, nodes, top) {
   (document.getElementById(focused) ?? page).focus({ preventScroll: true });
   scrollTo(0, top);
   shown = address;
+  followPage(redirect);
 }
 
 export function togglePause() {
@@ -98,6 +120,7 @@ export async function refresh(background = false) {
       page.replaceChildren(document.querySelector("template#signed-out").content.cloneNode(true));
       shown = "";
       visited.clear();
+      followPage(redirect);
     } else if (address !== shown || !(background && held())) {
       show(address, content);
     }
@@ -118,7 +141,7 @@ export async function refresh(background = false) {
  * @param {DocumentFragment} content
  */
 function show(address, content) {
-  content.querySelectorAll("time").forEach(describeTime);
+  describeTimes(content);
   if (address === shown) {
     // After an absence the server loads a list again. Until then the old rows hold the position and the selection.
     const rowsAreLoading = content.querySelector(".loading") && !content.querySelector(listedRow);
@@ -128,6 +151,7 @@ function show(address, content) {
   } else {
     replacePage(address, [...content.childNodes], 0);
   }
+  document.querySelectorAll("#search").forEach(describeTimes); // a refresh leaves its content alone
   drawCharts(page);
   showSelection();
 }
@@ -154,17 +178,4 @@ async function loadOnce(element) {
   if (element.closest("details:not([open])")) return;
   if (element.firstElementChild && !element.querySelector(".loading, .unavailable")) return;
   element.replaceChildren((await loadView(element.dataset.load)) ?? "");
-}
-
-const relative = new Intl.RelativeTimeFormat("en", { style: "narrow" });
-/** @type {[Intl.RelativeTimeFormatUnit, number][]} */
-const units = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
-
-/** @param {HTMLTimeElement} element */
-function describeTime(element) {
-  const time = new Date(element.dateTime);
-  const seconds = (time.getTime() - Date.now()) / 1000;
-  const unit = units.find(([, length]) => Math.abs(seconds) >= 2 * length);
-  element.textContent = unit ? relative.format(Math.trunc(seconds / unit[1]), unit[0]) : "just now";
-  element.title = time.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "long" });
 }

@@ -27,10 +27,11 @@ const policy = window.trustedTypes?.createPolicy("console", { createHTML: (/** @
 /**
  * Loads the HTML that the server renders for a path.
  * @param {string} path
+ * @param {AbortSignal} [signal]
  * @returns {Promise<DocumentFragment | null>} null if the token is missing or wrong
  */
-export async function loadView(path) {
-  const response = await request("/view" + path, { signal: AbortSignal.timeout(10_000) });
+export async function loadView(path, signal = AbortSignal.timeout(10_000)) {
+  const response = await request("/view" + path, { signal });
   const html = await response.text();
   if (response.status === 401) return null;
   if (!response.ok) throw new Error(html);
