@@ -45,7 +45,7 @@ func startProject(b *testing.B, name string, server *testpostgres.Server, inputs
 	b.Helper()
 	root, err := filepath.Abs("../../..")
 	must(b, err)
-	dir, err := os.MkdirTemp("", "features") // b.TempDir is too long for a socket
+	dir, err := os.MkdirTemp("", "features") //nolint:usetesting // the path of b.TempDir is too long for a socket
 	must(b, err)
 	b.Cleanup(func() { _ = os.RemoveAll(dir) })
 	p := &project{b: b, name: name, root: root, dir: dir, inputs: inputs, results: results}
