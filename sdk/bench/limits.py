@@ -1,6 +1,6 @@
 """Compares the TypeScript SDK's unique jobs and rates with BullMQ's deduplication and limiter.
 
-The servers are those of bench.py, so TMPDIR must be on a real disk. docs/reference/performance.md has the method.
+The servers are those of bench.py, so TMPDIR must be on a real disk. docs/design/benchmarks.md has the method.
 """
 
 import argparse

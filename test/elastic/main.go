@@ -1,6 +1,6 @@
 // Command elastic plays one trace of jobs through a WorkerPool and its alternatives on a local
 // cluster, and reports what each cost. Run it in the repository's root, with `make bench-elastic`.
-// docs/reference/performance.md describes the method.
+// docs/design/benchmarks.md describes the method.
 package main
 
 import (
