@@ -22,7 +22,7 @@ const argumentsPerRequest = 200
 
 // Search runs one step, of about a quarter of a second, of a search for the jobs whose arguments contain
 // a text in any letter case. before is 0 at first, and then the Next of the previous step. The limit is
-// that of Jobs. It needs the right to read payloads, and outlasts a restart of the producer.
+// that of Jobs. It needs the right to read payloads.
 func (f *Flow) Search(ctx context.Context, text string, filter JobFilter, before int64, limit int) (SearchPage, error) {
 	if text == "" {
 		return SearchPage{}, errorf(ErrInvalid, "the text to search for cannot be empty")
@@ -39,7 +39,7 @@ func (f *Flow) Search(ctx context.Context, text string, filter JobFilter, before
 		}
 		query.Set("batch", batch.ID)
 	}
-	return fetch[SearchPage](ctx, f, request{role: access.Admin, path: "search", query: query, patient: before > 0})
+	return fetch[SearchPage](ctx, f, request{role: access.Admin, path: "search", query: query})
 }
 
 // Arguments returns the start of the jobs' data by their sequences. It leaves out a job whose data is

@@ -69,7 +69,8 @@ func (m *Matcher) fold(data []byte) []byte {
 	for i, b := range data { // most data is ASCII, for which the Caser takes most of a search's time
 		if b >= utf8.RuneSelf {
 			m.folded, _, _ = transform.Append(m.caser, m.folded[:0], norm.NFC.Bytes(data)) // invalid bytes pass through
-			break
+			// The Turkish İ folds to an i with a second dot, which nobody types.
+			return bytes.ReplaceAll(m.folded, []byte("i\u0307"), []byte("i"))
 		}
 		if 'A' <= b && b <= 'Z' {
 			m.folded[i] += 'a' - 'A'

@@ -41,6 +41,7 @@ func TestMatches(t *testing.T) {
 		{"a later line of JSON", "é", "{}\n[\"\\u00e9\"]", true},
 		{"a backslash outside JSON", `C:\new`, `copy c:\new`, true},
 		{"a sharp s", "STRASSE", "Straße", true},
+		{"a Turkish capital", "ipek", "İpek", true},
 		{"a final sigma", "ΟΔΟΣ", "οδος", true},
 		{"a combining accent", "é", "cafe\u0301", true},
 		{"text in binary data", "ana", "\xff\x00ANA", true},
