@@ -259,7 +259,7 @@ test-e2e: cluster-bin $(HELM) ## Run the end-to-end tests on a real local Kubern
 		$(GINKGO) --timeout $(CLUSTER_TIMEOUT) --tags e2e --procs $(E2E_PROCS) --fail-on-empty $(if $(FOCUS),--label-filter '$(FOCUS)') ./test/e2e
 
 .PHONY: test-upgrade
-test-upgrade: cluster-bin $(HELM) ## Upgrade from the last release, under load on a real local Kubernetes (FOCUS=release, history, app or charts)
+test-upgrade: cluster-bin $(HELM) ## Upgrade from the last release, under load on a real local Kubernetes (FOCUS=release, history, app, recipes or charts)
 	@hack/setup.sh cluster postgres registry buildah
 	@release=$$(hack/released.sh $(RELEASE)); \
 		WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "upgrade tests" \
