@@ -15,6 +15,9 @@ import (
 // searchJobs is jobs list --contains. It also prints what it has found before an error or an interrupt.
 func searchJobs(cmd *cobra.Command, flow *client.Flow, text string, filter client.JobFilter, pages paging, out output) error {
 	found, err := collectMatches(cmd, flow, text, filter, pages)
+	if cmd.Context().Err() != nil {
+		err = interruptedError{cmd.Context().Err()}
+	}
 	if started := found.Next != pages.after; err != nil && !started {
 		return err
 	}

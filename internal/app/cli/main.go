@@ -47,20 +47,14 @@ func execute(ctx context.Context, root *cobra.Command) int {
 	return exitCode(err)
 }
 
-// interruptedError is a context.Canceled with a text for people.
-type interruptedError struct{}
-
-func (interruptedError) Error() string { return "interrupted" }
-func (interruptedError) Unwrap() error { return context.Canceled }
-
 // untilSignal is a context that ends with the first SIGINT or SIGTERM. The second one ends the process; its guard ends the apps.
 func untilSignal() context.Context {
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	go func() {
 		<-signals
-		cancel(interruptedError{})
+		cancel()
 		<-signals
 		os.Exit(exitSignal)
 	}()
