@@ -84,6 +84,7 @@ func Excerpt(data []byte) string {
 	if !IsText(data) {
 		return ""
 	}
+	data = bytes.TrimSpace(data)
 	if compact, err := jsontext.AppendFormat(nil, data, lenient...); err == nil {
 		data = compact
 	}

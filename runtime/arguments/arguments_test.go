@@ -66,6 +66,7 @@ func TestInvalidTexts(t *testing.T) {
 func TestExcerpt(t *testing.T) {
 	for data, want := range map[string]string{
 		`{"name": "Zo\u00eb", "id": 12345678901234567890}`: `{"name":"Zoë","id":12345678901234567890}`,
+		"\n":                     "",
 		"plain  text":            "plain  text",
 		"\xff":                   "",
 		strings.Repeat("😀", 100): strings.Repeat("😀", 100),

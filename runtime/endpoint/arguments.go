@@ -9,7 +9,6 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/arguments"
 	"github.com/workpulling/workpulling/runtime/jobjson"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -30,11 +29,7 @@ type jobArguments struct {
 }
 
 func argumentsOf(job queue.JobInput) jobArguments {
-	if len(job.Input.Data) == 0 {
-		return jobArguments{JobInput: job}
-	}
-	headers, payload := job.Input.Job()
-	return jobArguments{JobInput: job, data: protocol.Job{Headers: headers, Payload: payload}.Data(), known: true}
+	return jobArguments{JobInput: job, data: job.Input.Payload(), known: len(job.Input.Data) > 0}
 }
 
 // Arguments returns the start of the data of those of the jobs that have text, newest first.

@@ -16,7 +16,7 @@ import (
 type flowQueue struct {
 	*store.Adapter
 	epoch          atomic.Uint64 // 0 before the first load
-	writes         atomic.Uint64 // batches so far
+	writtenJobs    atomic.Uint64 // stores and confirmations so far
 	omittedResults atomic.Uint64 // results that the queue had no room for
 	batches        *batches.Tracker
 	tasks          *taskRecorder
@@ -69,7 +69,7 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobInf
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	batch.Accepts = withoutOccurrences(batch.Accepts)
 	q.tasks.countUntyped(ctx)
-	q.writes.Add(1)
+	q.writtenJobs.Add(uint64(len(batch.Stores) + len(batch.Confirms)))
 	result, err := q.Apply(ctx, epoch, batch)
 	if err == nil {
 		q.window.add(&batch)

@@ -14,9 +14,15 @@ import (
 const (
 	// searchStep is how long one call searches, so that its caller can show progress, and stop.
 	searchStep = 250 * time.Millisecond
-	// searchPause is how many times as long as it has worked a search pauses, if the flow has written meanwhile.
-	searchPause = 2
+	// A search pauses for pausePerJob for each job that the flow stores or confirms, but at most maxPauseFactor
+	// times as long as it has worked. From about 2,000 jobs a second, it thus takes a sixth of a core.
+	pausePerJob    = 200 * time.Microsecond
+	maxPauseFactor = 5
 )
+
+func searchPause(worked time.Duration, jobs uint64) time.Duration {
+	return min(time.Duration(jobs)*pausePerJob, maxPauseFactor*worked)
+}
 
 // JobSearch selects the jobs of one step of a search.
 type JobSearch struct {
@@ -69,8 +75,9 @@ type searcher struct {
 func (s *searcher) run(ctx context.Context) error {
 	clock := s.loop.clock
 	s.page.Next = s.Before
-	for start := clock.Now(); ; {
-		began, writes := clock.Now(), s.queue.writes.Load()
+	start, pausedFor := clock.Now(), s.queue.writtenJobs.Load()
+	for {
+		began := clock.Now()
 		jobs, next, err := s.queue.readArguments(ctx, s.page.Next, argumentsPerRead, s.selects)
 		if err != nil {
 			return err
@@ -83,9 +90,12 @@ func (s *searcher) run(ctx context.Context) error {
 			}
 			s.examine(&jobs[i])
 		}
-		if worked := clock.Since(began); worked > 0 && s.queue.writes.Load() != writes {
+		written := s.queue.writtenJobs.Load()
+		pause := searchPause(clock.Since(began), written-pausedFor)
+		pausedFor = written
+		if pause > 0 {
 			select {
-			case <-clock.After(searchPause * worked):
+			case <-clock.After(pause):
 			case <-ctx.Done():
 				return ctx.Err()
 			}

@@ -63,6 +63,7 @@ func TestInputIsWholeOrAbsent(t *testing.T) {
 		payload := bytes.Repeat([]byte("\n"), history.MaxInputBytes-len(history.InputOf(headers, nil).Data))
 		gotHeaders, gotPayload := history.InputOf(headers, payload).Job()
 		equal(t, []any{gotHeaders, gotPayload}, []any{headers, payload})
+		equal(t, history.InputOf(headers, payload).Payload(), payload)
 		kept := history.Settings{Inputs: true}.Select(&history.Parts{Input: history.InputOf(headers, append(payload, 0))})
 		equal(t, kept.Input, history.Part{Size: history.MaxInputBytes + 1, Loss: history.TooLarge})
 	}
@@ -97,6 +98,7 @@ func FuzzSplit(f *testing.F) {
 		answer, parts := history.Split(raw)
 		parts.Log.Text()
 		parts.Input.Job()
+		parts.Input.Payload()
 		equal(t, bytes.HasPrefix(raw.Body, slices.Concat(answer.Body, parts.Log.Data, parts.Input.Data)), true)
 
 		// Whatever a handler answers stays its answer.

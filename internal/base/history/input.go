@@ -35,3 +35,12 @@ func (p Part) Job() (headers map[string]string, payload []byte) {
 	}
 	return headers, rest
 }
+
+// Payload returns what Job does, without the cost of the headers.
+func (p Part) Payload() []byte {
+	line, rest, _ := bytes.Cut(p.Data, []byte("\n"))
+	for len(line) > 0 {
+		line, rest, _ = bytes.Cut(rest, []byte("\n"))
+	}
+	return rest
+}
