@@ -126,18 +126,19 @@ type run struct {
 	console
 	tb     testing.TB
 	dir    string
+	flags  []string
 	intake *http.Client
 }
 
 // startRun adds fields to the spec of a flow with two attempts.
-func startRun(tb testing.TB, spec string) *run {
+func startRun(tb testing.TB, spec string, flags ...string) *run {
 	tb.Helper()
-	return startRunWith(tb, "redelivery: {maxAttempts: 2}, "+spec)
+	return startRunWith(tb, "redelivery: {maxAttempts: 2}, "+spec, flags...)
 }
 
-func startRunWith(tb testing.TB, spec string) *run {
+func startRunWith(tb testing.TB, spec string, flags ...string) *run {
 	tb.Helper()
-	r := &run{WithT: newGomega(tb), tb: tb, dir: testkit.SocketDir(tb)}
+	r := &run{WithT: newGomega(tb), tb: tb, dir: testkit.SocketDir(tb), flags: flags}
 	self, err := os.Executable()
 	r.Expect(err).NotTo(HaveOccurred())
 	r.Expect(os.WriteFile(filepath.Join(r.dir, "flow.yaml"), fmt.Appendf(nil, manifest, spec, self), 0o600)).To(Succeed())
@@ -150,7 +151,8 @@ func (r *run) data() string { return filepath.Join(r.dir, "data") }
 
 func (r *run) start() {
 	r.tb.Helper()
-	r.console = startConsole(r.tb, "run", "-f", filepath.Join(r.dir, "flow.yaml"), "--data", r.data(), "--listen", "none", "--console", "127.0.0.1:0")
+	arguments := []string{"run", "-f", filepath.Join(r.dir, "flow.yaml"), "--data", r.data(), "--listen", "none", "--console", "127.0.0.1:0"}
+	r.console = startConsole(r.tb, append(arguments, r.flags...)...)
 	r.Eventually(r.view).WithArguments("/flows/orders").Should(ContainSubstring("8 idle"))
 }
 

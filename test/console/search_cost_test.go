@@ -4,6 +4,7 @@ package console
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -15,10 +16,19 @@ import (
 	. "github.com/onsi/gomega"
 )
 
+var dsn = flag.String("dsn", "", "an empty PostgreSQL database for the queue of BenchmarkSearch, instead of a Local queue")
+
 // BenchmarkSearch times `jobs list --contains` for the oldest job, over a tenth of -jobs and over all. Every
 // other batch has succeeded, and the rest waits. It then measures the flow's throughput with and without searches.
 func BenchmarkSearch(b *testing.B) {
-	r := startRun(b, "backlog: {maxJobs: 10000000, maxBytes: 4000000000}, results: {maxBytes: 8000000000}, history: {inputs: Enabled}")
+	spec := "backlog: {maxJobs: 10000000, maxBytes: 4000000000}, results: {maxBytes: 8000000000}, history: {inputs: Enabled}"
+	var flags []string
+	if *dsn != "" {
+		b.Setenv("QUEUE_DSN", *dsn)
+		spec += ", queue: {type: PostgreSQL, postgreSQL: {connectionSecretRef: {name: unused}}}"
+		flags = []string{"--dsn", "orders=env:QUEUE_DSN"}
+	}
+	r := startRun(b, spec, flags...)
 	batches := *jobCount / batchSize
 	for batch := range batches {
 		r.submit(mails(batch)...)

@@ -300,7 +300,27 @@ fan-out-growth: |
   | 50,000 | 29 | 42 | 5.9 | 0.2 |
   | 500,000 | 43 | 48 | 5.6 | 0.2 |
 features: |
-  `make bench-features docs` records this table.
+  `make bench-features` at commit e751576c1e97: AMD EPYC, 2 cores, load average 2.76.
+
+  | Milliseconds | Python | TypeScript | Go | CLI |
+  |---|--:|--:|--:|--:|
+  | Fan-out of 1,000, with final step | 1000/4800 | 620/3100 | 210/1400 |  |
+  | `map` of 1,000 | 1100/6400 | 530/4100 |  | 370/3500 |
+  | 200 unique calls | 460/2100 | 670/4400 | 200/1800 |  |
+  | 200 transactions | 730/4800 | 1100/3900 | 430/3100 |  |
+  | List 100 retrying jobs | 4.5/33 | 4.6/30 | 1.4/7.8 | 48/120 |
+  | Look up one | 0.72/1.1 | 0.91/1.2 | 0.5/0.5 | 39/43 |
+  | Read its input |  |  | 0.37/0.56 | 38/44 |
+  | Retry all | 270/3300 | 260/1900 | 210/1700 | 55/170 |
+  | List 100 dead letters | 3/30 | 4.5/27 | 1.1/8.7 | 49/110 |
+  | Submit 10,000 rate-limited jobs | 830/11000 | 630/7300 | 470/5000 | 600/6000 |
+  | Run 1,000 others beside them | 670/1100 | 540/530 | 280/250 | 450/720 |
+  | Their batch's counts | 4.7/28 | 6.5/28 | 6.7/21 | 48/52 |
+  | `counts(type=…)` | 4.2/46 | 6.9/48 | 5/42 |  |
+  | List all jobs | 500/4300 | 290/2400 | 240/2900 | 650/6900 |
+  | List by type: 1,000 | 54/1100 | 81/680 | 42/1800 | 190/990 |
+  | List by state: 10,000 | 140/2600 | 130/2000 | 150/2500 | 520/5700 |
+  | `--contains` |  |  |  | 350/2700 |
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
