@@ -190,15 +190,15 @@ benchmark-rows: |
   - `river-standby`: like river; a synchronous standby on the same disk; a relay adds 1ms to each round trip of the clients and of the standby.
   - `post-only`: no queue and no sidecars; one POST per job to the workers' net/http servers on loopback, without CloudEvents headers, 16 at a time per worker.
 broken-worker: |
-  `make bench-elastic SCENARIO=broken-worker ARGS='-seed 1 -scale 1 -window 30s'` at commit 476847405d0d, 2 cores, load average 0.17.
+  `make bench-elastic SCENARIO=broken-worker ARGS='-seed 1 -scale 1 -window 30s'` at commit 346cdc6d68cd, 2 cores, load average 0.39.
 
   Each system received 90 good jobs, which are 360 seconds of work.
 
   | System | Dead letters | Failed executions | Broken pod removed after | Last job ended after | Pod seconds |
   |---|--:|--:|--:|--:|--:|
-  | WorkerPool, built-in autoscaling | 0 | 60 | 63 s | 144 s | 434 |
-  | Deployment, tuned, 20 attempts | 7 | 184 | Never | 189 s | 602 |
-  | Deployment, tuned, no limit on attempts | 0 | 192 | Never | 197 s | 632 |
+  | WorkerPool, built-in autoscaling | 0 | 32 | 36 s | 135 s | 407 |
+  | Deployment, tuned, 20 attempts | 7 | 186 | Never | 191 s | 604 |
+  | Deployment, tuned, no limit on attempts | 0 | 192 | Never | 198 s | 634 |
 changes: |
   The specs of `make test-e2e FOCUS=elastic` that report a time, at commit 5d9eceaf, alone on 2 cores, mean load average 2.2. The tables below are from the same run.
 
@@ -272,17 +272,17 @@ disk: |
   | After the drain | 440 | 1.7 |
   | After the deduplication window | 78 | 0.3 |
 elastic: |
-  `make bench-elastic SCENARIO=elastic ARGS='-seed 1 -scale 1 -window 30s'` at commit 476847405d0d, 2 cores, load average 1.24.
+  `make bench-elastic SCENARIO=elastic ARGS='-seed 1 -scale 1 -window 30s'` at commit 346cdc6d68cd, 2 cores, load average 0.57.
 
   Every system completed all 60 jobs, which are 1,269 seconds of work.
 
   | System | Executions repeated | Work seconds wasted | Pod seconds | Wait p50 | Wait p99 | API writes | Pods evicted |
   |---|--:|--:|--:|--:|--:|--:|--:|
-  | WorkerPool, built-in autoscaling | 0 | 0 | 1,500 | 9 s | 38 s | 1,200 | 3 |
-  | WorkerPool, HPA | 0 | 0 | 1,900 | 16 s | 45 s | 1,100 | 3 |
-  | Deployment, default grace | 9 | 450 | 2,400 | 17 s | 244 s | 650 | 3 |
-  | Deployment, tuned | 0 | 0 | 2,100 | 16 s | 44 s | 730 | 3 |
-  | Job per message | 0 | 0 | 1,500 | 14 s | 52 s | 1,400 | 3 |
+  | WorkerPool, built-in autoscaling | 0 | 0 | 1,700 | 16 s | 42 s | 1,200 | 3 |
+  | WorkerPool, HPA | 0 | 0 | 2,000 | 20 s | 52 s | 1,100 | 3 |
+  | Deployment, default grace | 7 | 360 | 2,300 | 19 s | 167 s | 680 | 3 |
+  | Deployment, tuned | 0 | 0 | 2,000 | 19 s | 46 s | 700 | 3 |
+  | Job per message | 0 | 0 | 1,600 | 19 s | 67 s | 1,400 | 3 |
 failover: |
   `make test-e2e FOCUS=elastic E2E_PROCS=3` at commit b102547ff97b, on two cores of an AMD EPYC.
 
@@ -496,15 +496,15 @@ restart-limited: |
   Another task's job started within 0.5 s of its submission. After a kill, that took 5.9 s, and the limited task started after 15 s.
 sdk: |
   `make bench-sdk ARGS='--only python celery python-processes celery-prefork typescript bullmq celery-workpulling celery-redis celery-rabbitmq --rounds 5 --jobs 5000 --broker-jobs 1000 --singles 100'`
-  at commit d492c02d, on two cores of an AMD EPYC, with Celery 5.6, a RabbitMQ 4.2 quorum queue, Node.js 26, BullMQ 6.9 and Redis 8.8.
+  at commit 346cdc6d, on two cores of an AMD EPYC, with Celery 5.6, a RabbitMQ 4.2 quorum queue, Node.js 26, BullMQ 6.9 and Redis 8.8.
 
   | Setup | Workpulling | Alternative | Ratio of the rates | Ratio of the times |
   |---|---|---|---|---|
-  | Python SDK, eight threads | 5,100 jobs/s, 1.7 ms | Celery on RabbitMQ: 730 jobs/s, 2.1 ms | **7.0** (6.5 to 7.9) | 0.78 (0.76 to 0.97) |
-  | Python SDK, eight processes | 3,700 jobs/s, 1.6 ms | Celery on RabbitMQ: 670 jobs/s, 2.3 ms | **5.8** (5.4 to 6.0) | 0.69 (0.63 to 0.76) |
-  | TypeScript SDK, 100 jobs at once | 6,800 jobs/s, 1.4 ms | BullMQ: 5,900 jobs/s, 1.6 ms | **1.2** (1.1 to 1.8) | 1.06 (0.85 to 1.17) |
-  | A Celery app with eight processes and its results in Redis | 430 jobs/s, 1.9 ms | On RabbitMQ: 470 jobs/s, 1.6 ms | **0.92** (0.71 to 1.07) | 1.14 (1.07 to 1.29) |
-  | The same app | The same | On Redis: 570 jobs/s, 1.2 ms | **0.74** (0.71 to 0.82) | 1.60 (1.20 to 1.78) |
+  | Python SDK, eight threads | 2,200 jobs/s, 5.5 ms | Celery on RabbitMQ: 400 jobs/s, 5.2 ms | **5.6** (4.7 to 5.9) | 1.09 (0.72 to 1.29) |
+  | Python SDK, eight processes | 1,200 jobs/s, 6.8 ms | Celery on RabbitMQ: 330 jobs/s, 6.5 ms | **3.7** (3.6 to 4.2) | 1.01 (0.95 to 1.44) |
+  | TypeScript SDK, 100 jobs at once | 4,800 jobs/s, 5.3 ms | BullMQ: 2,900 jobs/s, 3.3 ms | **1.7** (1.5 to 2.3) | 1.40 (0.76 to 2.00) |
+  | A Celery app with eight processes and its results in Redis | 200 jobs/s, 6.2 ms | On RabbitMQ: 270 jobs/s, 4.7 ms | **0.73** (0.67 to 1.09) | 1.32 (1.04 to 1.80) |
+  | The same app | The same | On Redis: 320 jobs/s, 3.3 ms | **0.62** (0.50 to 0.87) | 1.96 (1.57 to 2.53) |
 sdk-fan-out: |
   `make bench-sdk ARGS='--only python-fan-out celery-chord --rounds 2 --singles 10 --celery-pool prefork'` at commit b96e0b59, on two cores of an AMD EPYC.
 
@@ -528,6 +528,13 @@ sdk-submit: |
   | `submit()` | 0.24 ms | 0.54 ms |
   | `submit(timeout=10)` | 0.24 ms | 0.56 ms |
   | `await submit()` | 0.32 ms | 0.63 ms |
+search: |
+  `go test -C test/console -tags browser -run '^$' -bench Search . -rounds 4 -window 6s` at commit 346cdc6d, on two cores of an AMD EPYC. PostgreSQL used `-dsn` and two rounds.
+
+  | Queue | 100,000 jobs | A million jobs | A busy flow keeps this share of its rate |
+  |---|--:|--:|--:|
+  | Local | 0.7 s | 6 s | 0.89 (0.77 to 1.11) |
+  | PostgreSQL | 1.9 s | 22 s | 0.90 and 1.19 |
 seeds: |
   `make sweep SEEDS=20000` at commit 3b3025152a2d, 2 cores, load average 2.88.
 
@@ -572,25 +579,25 @@ storm: |
   When 200 worker sidecars started at once in one process, all were bound after 2.3 s. Each made two API requests, and the producer four:
   `go test -tags integration ./test/integration/storm -v` at commit e43fde5b, on two cores of an Intel Xeon.
 tasks: |
-  `make bench ARGS='-only "^(sidecars-(tasks|history)-.*|sidecars-(http|grpc)-local|river-outputs|rabbitmq-quorum)/flood/256B/4w|^(sidecars-http-local|rabbitmq-quorum)/paced" -runs 3'` at commit 97877c88ea08.
-  AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v892, ext4, go1.27.5. Load average at the end: 5.79. Steal time: 1%.
+  `make bench ARGS='-only "^(sidecars-(tasks|history)-.*|sidecars-(http|grpc)-local|river-outputs|rabbitmq-quorum)/flood/256B/4w|^(sidecars-http-local|rabbitmq-quorum)/paced" -runs 3'` at commit 346cdc6d68cd.
+  AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.27.5. Load average at the end: 4.86. Steal time: 1%.
 
   A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.
 
   | Load | Workpulling | Reference | Figure | Ratio |
   |---|---|---|---|---|
-  | full | sidecars-http-local: 19,000 | rabbitmq-quorum: 22,000 | jobs/s | 0.87 |
-  | full, prefetch 500 | sidecars-http-local: 23,000 | rabbitmq-quorum: 22,000 | jobs/s | 1.0 |
-  | full | sidecars-grpc-local: 58,000 | rabbitmq-quorum: 22,000 | jobs/s | 2.6 |
-  | full, prefetch 500 | sidecars-grpc-local: 83,000 | rabbitmq-quorum: 22,000 | jobs/s | 3.7 |
-  | full | sidecars-tasks-local: 28,000 | rabbitmq-quorum: 22,000 | jobs/s | 1.2 |
-  | full, prefetch 500 | sidecars-tasks-local: 37,000 | rabbitmq-quorum: 22,000 | jobs/s | 1.7 |
-  | full | sidecars-tasks-postgres: 24,000 | river-outputs: 14,000 | jobs/s | 1.7 |
-  | full, prefetch 500 | sidecars-tasks-postgres: 25,000 | river-outputs: 14,000 | jobs/s | 1.8 |
-  | full | sidecars-history-local: 17,000 | sidecars-tasks-local: 28,000 | jobs/s | 0.61 |
-  | full, after a million jobs against none | sidecars-history-local: 16,000 | sidecars-history-local: 17,000 | jobs/s | 0.96 |
-  | 2,000/s | sidecars-http-local: 1.2 ms | rabbitmq-quorum: 1.1 ms | p50 | 1.1 |
-  | 2,000/s | sidecars-http-local: 6.8 ms | rabbitmq-quorum: 4.3 ms | p99 | 1.6 |
+  | full | sidecars-http-local: 10,000 | rabbitmq-quorum: 12,000 | jobs/s | 0.81 |
+  | full, prefetch 500 | sidecars-http-local: 12,000 | rabbitmq-quorum: 12,000 | jobs/s | 0.99 |
+  | full | sidecars-grpc-local: 24,000 | rabbitmq-quorum: 12,000 | jobs/s | 2.0 |
+  | full, prefetch 500 | sidecars-grpc-local: 39,000 | rabbitmq-quorum: 12,000 | jobs/s | 3.2 |
+  | full | sidecars-tasks-local: 14,000 | rabbitmq-quorum: 12,000 | jobs/s | 1.1 |
+  | full, prefetch 500 | sidecars-tasks-local: 18,000 | rabbitmq-quorum: 12,000 | jobs/s | 1.5 |
+  | full | sidecars-tasks-postgres: 12,000 | river-outputs: 8,800 | jobs/s | 1.4 |
+  | full, prefetch 500 | sidecars-tasks-postgres: 12,000 | river-outputs: 8,800 | jobs/s | 1.4 |
+  | full | sidecars-history-local: 9,400 | sidecars-tasks-local: 14,000 | jobs/s | 0.67 |
+  | full, after a million jobs against none | sidecars-history-local: 8,400 | sidecars-history-local: 9,400 | jobs/s | 0.89 |
+  | 2,000/s | sidecars-http-local: 6.4 ms | rabbitmq-quorum: 3.0 ms | p50 | 2.1 |
+  | 2,000/s | sidecars-http-local: 21 ms | rabbitmq-quorum: 11 ms | p99 | 1.8 |
 transactions: |
   `make bench-transactions` at commit 07018efe, with PostgreSQL 15 and River 0.52, on two otherwise idle cores of an AMD EPYC.
 
