@@ -24,7 +24,8 @@ var _ = Describe("The recipes", Label("recipes"), func() {
 		url, _, _ := strings.Cut(d.DSN(role, "first"), "?")
 		p := initProject(ctx, "shop", "--tasks", image)
 		app := recipes.App{
-			Terminal: recipes.Terminal{Gomega: Default, Dir: root},
+			Gomega:   Default,
+			Dir:      root,
 			Page:     recipes.Read(Default, root),
 			Database: url + "?sslmode=require",
 			Geocoder: recipes.StartGeocoder(GinkgoTB(), d.Host),

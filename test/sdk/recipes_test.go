@@ -21,7 +21,8 @@ func TestRecipes(t *testing.T) {
 	g, ctx := NewWithT(t), t.Context()
 	server := testpostgres.Start(t)
 	app := recipes.App{
-		Terminal: recipes.Terminal{Gomega: g, Dir: "../.."},
+		Gomega:   g,
+		Dir:      "../..",
 		Page:     recipes.Read(g, "../.."),
 		Database: server.URL(server.Database(t)),
 		Geocoder: recipes.StartGeocoder(t, "127.0.0.1"),

@@ -125,14 +125,15 @@ func (e *Entry) WithInput(stored func(seq int64) []queue.Attempt) queue.JobInput
 	switch {
 	case e.Status != Confirmed || e.Forgotten():
 	case e.Outcome != nil && e.Outcome.InHistory:
-		job.Input = copyPart(e.Outcome.Last.Input, history.MaxInputBytes)
+		job.Input = e.Outcome.Last.Input
 	default:
 		for _, attempt := range stored(e.StoreSeq) {
 			if attempt.Input.Exists() {
-				job.Input = copyPart(attempt.Input, history.MaxInputBytes)
+				job.Input = attempt.Input
 			}
 		}
 	}
+	job.Input = copyPart(job.Input, history.MaxInputBytes)
 	return job
 }
 
