@@ -133,4 +133,5 @@ def test_manifest_is_valid_and_fits_the_server_and_a_full_batch(example, manifes
     flow, pool = (item["spec"] for item in yaml.safe_load_all((example.dir / manifest).read_text()))
     args = pool["template"]["spec"]["containers"][0]["args"]
     assert pool["concurrency"] == int(args[args.index("--parallel") + 1])
-    assert flow["results"]["maxBytes"] >= 50_000 * (10_000 + 512)  # each result counts 512 bytes more
+    assert "queue" not in flow, "the default of maxBytes is a tenth of the volume"
+    assert flow["results"].get("maxBytes", 1 << 30) >= 50_000 * (10_000 + 512)  # each result counts 512 bytes more
