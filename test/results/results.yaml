@@ -210,32 +210,30 @@ changes: |
   | Evict three workers | 6 s |
   | Delete three workers | 5 s |
 chaos: |
-  `make chaos MINUTES=10 SEED=503522` at commit 212fcc7af26c, 2 cores, load average 2.33.
+  `make chaos MINUTES=10 SEED=891001` at commit eb181e79f328, 2 cores, load average 6.06.
 
   The run passed.
 
   | Flow | Stored | Confirmed | Cancelled | Dead letters | Lost | Reruns after a success | Unexplained reruns |
   |---|--:|--:|--:|--:|--:|--:|--:|
-  | `local` | 15,162 | 13,627 | 758 | 777 | 0 | 7 | 0 |
-  | `postgresql` | 15,162 | 13,638 | 758 | 766 | 0 | 5 | 0 |
+  | `local` | 15,233 | 13,696 | 761 | 776 | 0 | 1 | 0 |
+  | `postgresql` | 15,233 | 13,700 | 762 | 771 | 0 | 6 | 0 |
 
   | Fault | Times | Longest stall of `local` | Longest stall of `postgresql` | Longest recovery |
   |---|--:|--:|--:|--:|
   | SIGKILL of a worker's sidecar | 1 | under 1 s | under 1 s | 2 s |
-  | SIGKILL of a worker's app | 2 | under 1 s | under 1 s | 22 s |
-  | SIGKILL of a producer | 1 | under 1 s | under 1 s | 3 s |
-  | producer pod deleted by force | 1 | under 1 s | under 1 s | 3 s |
-  | SIGSTOP of the active producer across a takeover | 1 | under 1 s | 12 s | 2 s |
-  | node cut off | 1 | 5 s | under 1 s | 3 s |
-  | node lost, and then marked out of service | 2 | 56 s | 12 s | 4 s |
-  | node drained | 1 | 7 s | under 1 s | 2 s |
-  | API server silent | 1 | under 1 s | under 1 s | 2 s |
-  | operator scaled to zero | 1 | under 1 s | under 1 s | 2 s |
-  | SIGKILL of the operator | 1 | under 1 s | under 1 s | 2 s |
-  | PostgreSQL down | 1 | under 1 s | 24 s | 6 s |
-  | pool rolled | 2 | under 1 s | under 1 s | 2 s |
+  | worker pod deleted by force | 1 | under 1 s | under 1 s | 45 s |
+  | SIGKILL of a producer | 3 | 1 s | under 1 s | 16 s |
+  | producer pod deleted by force | 1 | 2 s | under 1 s | 4 s |
+  | SIGSTOP of the active producer across a takeover | 1 | under 1 s | 10 s | 2 s |
+  | node cut off | 2 | 12 s | 4 s | 6 s |
+  | node drained | 2 | 8 s | under 1 s | 2 s |
+  | API server down | 1 | 1 s | under 1 s | 2 s |
+  | PostgreSQL down | 1 | under 1 s | 23 s | 8 s |
   | pool scaled up and down | 1 | under 1 s | under 1 s | 2 s |
-  | no fault | 0 | 1 s | 2 s | under 1 s |
+  | certificate authority replaced | 1 | under 1 s | under 1 s | 2 s |
+  | signing key of tokens replaced | 1 | under 1 s | under 1 s | 2 s |
+  | no fault | 0 | under 1 s | 3 s | under 1 s |
 console: |
   `make bench-console ARGS='-rounds 3 -window 4s'` at commit e43fde5b, on two cores of an Intel Xeon.
 
