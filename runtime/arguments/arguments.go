@@ -5,10 +5,9 @@ import (
 	"bytes"
 	"encoding/json/jsontext"
 	"fmt"
+	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/cases"
-	"golang.org/x/text/transform"
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -27,7 +26,6 @@ var lenient = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.Al
 // Matcher finds one text. It is not safe for concurrent use.
 type Matcher struct {
 	text   []byte
-	caser  cases.Caser
 	folded []byte
 }
 
@@ -36,7 +34,7 @@ func NewMatcher(text string) (*Matcher, error) {
 	if text == "" || len(text) > MaxTextBytes || !utf8.ValidString(text) {
 		return nil, fmt.Errorf("%w: the text to search for must be 1 to %d bytes of UTF-8", protocol.ErrInvalid, MaxTextBytes)
 	}
-	m := &Matcher{caser: cases.Fold()}
+	m := &Matcher{}
 	m.text = bytes.Clone(m.fold([]byte(text)))
 	return m, nil
 }
@@ -66,17 +64,22 @@ func hasEscapes(data []byte) bool { return bytes.IndexByte(data, '\\') >= 0 }
 // fold returns the form in which texts are compared. It is valid until the next call.
 func (m *Matcher) fold(data []byte) []byte {
 	m.folded = append(m.folded[:0], data...)
-	for i, b := range data { // most data is ASCII, for which the Caser takes most of a search's time
+	for i, b := range data { // most data is ASCII, which this folds five times as fast
 		if b >= utf8.RuneSelf {
-			m.folded, _, _ = transform.Append(m.caser, m.folded[:0], norm.NFC.Bytes(data)) // invalid bytes pass through
-			// The Turkish İ folds to an i with a second dot, which nobody types.
-			return bytes.ReplaceAll(m.folded, []byte("i\u0307"), []byte("i"))
+			return foldUnicode(data)
 		}
 		if 'A' <= b && b <= 'Z' {
 			m.folded[i] += 'a' - 'A'
 		}
 	}
 	return m.folded
+}
+
+// foldUnicode goes through upper case, which joins letters with two lower forms, such as σ and ς. It does
+// without x/text/cases, whose tables would take the sidecar's image past its limit.
+func foldUnicode(data []byte) []byte {
+	folded := bytes.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, norm.NFC.Bytes(data))
+	return bytes.ReplaceAll(folded, []byte("ß"), []byte("ss")) // its upper case is SS
 }
 
 // Excerpt returns the start of data, or "" unless it is text. JSON loses its spaces and needless escapes.
