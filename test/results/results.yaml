@@ -298,27 +298,27 @@ fan-out-growth: |
   | 50,000 | 29 | 42 | 5.9 | 0.2 |
   | 500,000 | 43 | 48 | 5.6 | 0.2 |
 features: |
-  `make bench-features` at commit e751576c1e97: AMD EPYC, 2 cores, load average 2.76.
+  `make bench-features` at commit fb147e9a5256: Intel(R) Xeon(R) Processor, 2 cores, load average 3.28.
 
   | Milliseconds | Python | TypeScript | Go | CLI |
   |---|--:|--:|--:|--:|
-  | Fan-out of 1,000, with final step | 1000/4800 | 620/3100 | 210/1400 |  |
-  | `map` of 1,000 | 1100/6400 | 530/4100 |  | 370/3500 |
-  | 200 unique calls | 460/2100 | 670/4400 | 200/1800 |  |
-  | 200 transactions | 730/4800 | 1100/3900 | 430/3100 |  |
-  | List 100 retrying jobs | 4.5/33 | 4.6/30 | 1.4/7.8 | 48/120 |
-  | Look up one | 0.72/1.1 | 0.91/1.2 | 0.5/0.5 | 39/43 |
-  | Read its input |  |  | 0.37/0.56 | 38/44 |
-  | Retry all | 270/3300 | 260/1900 | 210/1700 | 55/170 |
-  | List 100 dead letters | 3/30 | 4.5/27 | 1.1/8.7 | 49/110 |
-  | Submit 10,000 rate-limited jobs | 830/11000 | 630/7300 | 470/5000 | 600/6000 |
-  | Run 1,000 others beside them | 670/1100 | 540/530 | 280/250 | 450/720 |
-  | Their batch's counts | 4.7/28 | 6.5/28 | 6.7/21 | 48/52 |
-  | `counts(type=…)` | 4.2/46 | 6.9/48 | 5/42 |  |
-  | List all jobs | 500/4300 | 290/2400 | 240/2900 | 650/6900 |
-  | List by type: 1,000 | 54/1100 | 81/680 | 42/1800 | 190/990 |
-  | List by state: 10,000 | 140/2600 | 130/2000 | 150/2500 | 520/5700 |
-  | `--contains` |  |  |  | 350/2700 |
+  | Fan-out of 1,000, with final step | 690/4400 | 400/1700 | 210/1100 |  |
+  | `map` of 1,000 | 550/5100 | 240/2000 |  | 220/1700 |
+  | 200 unique calls | 230/2200 | 230/1900 | 110/1300 |  |
+  | 200 transactions | 510/4800 | 470/3000 | 190/2000 |  |
+  | List 100 retrying jobs | 5/33 | 3.7/22 | 0.9/4.9 | 28/71 |
+  | Look up one | 0.67/0.73 | 0.84/0.54 | 0.19/0.25 | 29/27 |
+  | Read its input |  |  | 0.19/0.27 | 26/21 |
+  | Retry all | 140/1400 | 140/1200 | 82/1000 | 39/82 |
+  | List 100 dead letters | 3.5/22 | 2.6/24 | 0.68/5.3 | 30/76 |
+  | Submit 10,000 rate-limited jobs | 670/7100 | 490/5300 | 310/3400 | 310/3700 |
+  | Run 1,000 others beside them | 490/530 | 240/270 | 140/220 | 190/480 |
+  | Their batch's counts | 3.3/15 | 2.8/20 | 3.6/17 | 29/31 |
+  | `counts(type=…)` | 3/32 | 2.3/32 | 2.8/30 |  |
+  | List all jobs | 250/2400 | 160/1500 | 140/1700 | 370/4000 |
+  | List by type: 1,000 | 48/570 | 41/460 | 36/880 | 88/700 |
+  | List by state: 10,000 | 140/2400 | 84/1700 | 69/1400 | 300/3900 |
+  | `--contains` |  |  |  | 240/2000 |
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
@@ -422,21 +422,21 @@ nightly: |
   | full-volume | Passed | 38 | 60688154dfe3 |
   | race | Passed | 49 | 52ea9f10c20a |
   | integration | Passed | 26 | 52ea9f10c20a |
-  | chaos | Passed, with 10 minutes of faults | 13 | 212fcc7af26c |
+  | chaos | Passed, with 10 minutes of faults | 14 | eb181e79f328 |
   | cluster | Passed | 3 | 52fa7983b211 |
   | e2e-elastic | Passed, with `E2E_PROCS=3` | 48 | b102547ff97b |
   | e2e-faults | Passed, with `E2E_PROCS=3` | 25 | b102547ff97b |
-  | e2e-features | Passed, with `E2E_PROCS=3` | 77 | 2147801e6367 |
-  | sources | Passed | 26 | df951fe3d14e |
+  | e2e-features | Passed, with the parallel and the serial specs in two runs | 105 | 346cdc6d68cd |
+  | sources | Passed | 16 | cdfab5c2ffc3 |
   | rabbitmq4 | Passed | 9 | df951fe3d14e |
-  | console | Passed | 8 | 04e3b958ec74 |
+  | console | Passed | 5 | 08aef60a9e6c |
   | compose | Passed | 4 | 459a32cc2856 |
   | sdk | Passed | 8 | 52fa7983b211 |
-  | examples | Passed | 12 | 2147801e6367 |
+  | examples | Passed without `test-celery` | 4 | eb181e79f328 |
   | monitoring | Passed | 3 | df951fe3d14e |
   | install | Passed | 19 | b102547ff97b |
-  | compat | Not run | | |
-  | upgrade | Not run | | |
+  | compat | Passed | 4 | 08aef60a9e6c |
+  | upgrade | Passed | 19 | 08aef60a9e6c |
   | oldest-kubernetes | Passed | 24 | 52ea9f10c20a |
   | helm4 | Passed | 15 | 52fa7983b211 |
   | microbench | Passed | 11 | f1e751ee6433 |
