@@ -3,6 +3,7 @@ package workpulling
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -193,6 +194,30 @@ func (c jobClient) Retry(ctx context.Context, id, reason string) error {
 	return callError(ctx, err)
 }
 
+// RetryJobs is Retry for all jobs that match a filter, whose State must be "retrying" or StateDeadLettered.
+// It returns how many it has retried, also with an error. If the caller may not retry the jobs of other
+// accounts, it retries its own and then returns ErrForbidden.
+func (c jobClient) RetryJobs(ctx context.Context, filter JobFilter, reason string) (retried int, err error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
+	var forbidden int64
+	for more := true; more; more = filter.After != 0 {
+		request := &pb.RetryMatchingJobsRequest{Filter: filter.encode(), Batch: filter.Batch, Reason: protocol.ClipReason(reason)}
+		page, err := c.jobs.RetryMatchingJobs(ctx, request)
+		if err != nil {
+			return retried, callError(ctx, err)
+		}
+		retried += int(page.GetRetried())
+		forbidden += page.GetForbidden()
+		filter.After = page.GetNext()
+	}
+	if forbidden > 0 {
+		return retried, fmt.Errorf("%w: retried %d of the jobs, but not %d of other accounts, which need the verb update; an admin can use `workpulling jobs retry`",
+			ErrForbidden, retried, forbidden)
+	}
+	return retried, nil
+}
+
 // JobCounts are the unfinished jobs by their phase, and the dead letters.
 type JobCounts struct {
 	Scheduled, Blocked, Runnable, Running, DeadLetters int64
@@ -364,7 +389,7 @@ type JobFilter struct {
 	Batch string
 	// After is the cursor that the previous page returned.
 	After int64
-	// Limit is 100 by default and at most 1,000. For CancelJobs, both are 10,000.
+	// Limit is 100 by default and at most 1,000. For CancelJobs, both are 10,000. RetryJobs does not stop at it.
 	Limit int
 	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one.
 	Type string

@@ -328,6 +328,44 @@ paths:
     post:
       <<: *cancelJobs
       operationId: cancelJobs
+  /v1/flows/{flow}/retries:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    post:
+      operationId: retryMatchingJobs
+      summary: Try one page of failed jobs again
+      description: >-
+        Needs the verb `browse`, and `update`, or `create` for the caller's own jobs. It ends the back-off of `retrying` jobs, or redrives dead letters.
+        A job that is at a worker, or waits for a delay that its handler asked for, stays as it is.
+      parameters:
+        - {name: state, in: query, required: true, schema: {type: string, enum: [retrying, dead-lettered, failed]}}
+        - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/TypeFilter'}
+        - {$ref: '#/components/parameters/Since'}
+        - {$ref: '#/components/parameters/IDPrefix'}
+        - {$ref: '#/components/parameters/After'}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses:
+        '200':
+          description: The changes are durable.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [retried, forbidden]
+                additionalProperties: false
+                properties:
+                  retried: {type: integer, minimum: 0}
+                  forbidden: {type: integer, minimum: 0, description: 'The matches of other accounts, which the caller may not retry.'}
+                  next: {$ref: '#/components/schemas/Next'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/jobs/retry:
     parameters: [{$ref: '#/components/parameters/Flow'}]
     post:

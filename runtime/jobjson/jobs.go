@@ -200,6 +200,14 @@ type BulkRetry struct {
 	Retried int `json:"retried"`
 }
 
+// Retries is the answer to a retry of one page of matching jobs.
+type Retries struct {
+	Retried int `json:"retried"`
+	// Forbidden counts the matches of other owners, which the caller may not retry.
+	Forbidden int   `json:"forbidden"`
+	Next      int64 `json:"next,omitempty"`
+}
+
 // BulkDecision is the answer to a redrive or drop of many dead letters.
 type BulkDecision struct {
 	// Done were decided by this request, and Gone by somebody else in the meantime.

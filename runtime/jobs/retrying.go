@@ -1,9 +1,11 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -48,19 +50,95 @@ func (s Service) Retry(ctx context.Context, sequences []int64, reason string) (i
 	if err != nil {
 		return 0, err
 	}
-	var refs []queue.JobRef
-	for _, job := range found {
-		if !job.Retrying() && !s.isHeld(job) {
-			continue
+	found = slices.DeleteFunc(found, func(job endpoint.JobSummary) bool { return !job.Retrying() && !s.isHeld(job) })
+	jobs, err := s.inspectEach(ctx, found)
+	if err != nil {
+		return 0, err
+	}
+	return s.endBackOffs(ctx, jobs, reason)
+}
+
+// RetryMany is RetryJob for one page of the retrying jobs or the dead letters, of the flow or of a batch.
+// It needs the verb browse. Without the verb update, it only counts the jobs of other owners.
+func (s Service) RetryMany(ctx context.Context, batch string, q endpoint.JobQuery, reason string) (jobjson.Retries, error) {
+	jobs, next, err := s.findFailed(ctx, batch, q)
+	if err != nil {
+		return jobjson.Retries{}, err
+	}
+	own, err := s.retriableByCaller(ctx, jobs)
+	if err != nil {
+		return jobjson.Retries{}, err
+	}
+	retry := s.endBackOffs
+	if q.State == queue.StatusDeadLettered {
+		retry = s.redriveEach
+	}
+	retried, err := retry(ctx, own, reason)
+	return jobjson.Retries{Retried: retried, Forbidden: len(jobs) - len(own), Next: next}, err
+}
+
+func (s Service) findFailed(ctx context.Context, batch string, q endpoint.JobQuery) (jobs []endpoint.JobDetails, next int64, err error) {
+	if err := s.Caller.check(ctx, transport.VerbBrowse); err != nil {
+		return nil, 0, err
+	}
+	if q.State != jobjson.StateRetrying && q.State != queue.StatusDeadLettered {
+		return nil, 0, fmt.Errorf(`%w: the state must be "retrying" to end back-offs, or "failed" to redrive dead letters`, protocol.ErrInvalid)
+	}
+	q.Limit = cmp.Or(max(q.Limit, 0), MaxPage)
+	var page endpoint.JobPage
+	if batch == "" {
+		page, err = s.readJobs(ctx, q)
+	} else {
+		page, err = s.BatchJobs(ctx, batch, q)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	jobs, err = s.inspectEach(ctx, page.Jobs)
+	return jobs, page.Next, err
+}
+
+// inspectEach reads the owners and histories of jobs. It leaves out those that have changed state or
+// were replaced since they were listed.
+func (s Service) inspectEach(ctx context.Context, listed []endpoint.JobSummary) ([]endpoint.JobDetails, error) {
+	jobs := make([]endpoint.JobDetails, 0, len(listed))
+	for _, summary := range listed {
+		job, err := s.Producer.Inspect(ctx, summary.MessageID)
+		if err != nil && !errors.Is(err, endpoint.ErrNotFound) {
+			return nil, err
 		}
-		switch delayed, err := s.delayedByHandler(ctx, job); {
-		case errors.Is(err, endpoint.ErrNotFound):
-			// The job is gone since it was listed.
-		case err != nil:
-			return 0, err
-		case !delayed:
+		if job.JobRef == summary.JobRef && job.Status == summary.Status {
+			jobs = append(jobs, job)
+		}
+	}
+	return jobs, nil
+}
+
+// retriableByCaller returns the caller's own jobs, or all of them if it has the verb update.
+func (s Service) retriableByCaller(ctx context.Context, jobs []endpoint.JobDetails) ([]endpoint.JobDetails, error) {
+	own := slices.DeleteFunc(slices.Clone(jobs), func(job endpoint.JobDetails) bool { return !s.Caller.Owns(job.Submitter) })
+	if len(own) == len(jobs) {
+		return jobs, nil
+	}
+	switch err := s.Caller.check(ctx, transport.VerbUpdate); {
+	case err == nil:
+		return jobs, nil
+	case transport.AsRefusal(err).Label == transport.LabelForbidden:
+		return own, nil
+	default:
+		return nil, err
+	}
+}
+
+func (s Service) endBackOffs(ctx context.Context, jobs []endpoint.JobDetails, reason string) (int, error) {
+	var refs []queue.JobRef
+	for _, job := range jobs {
+		if !delayedByHandler(job) {
 			refs = append(refs, job.JobRef)
 		}
+	}
+	if len(refs) == 0 {
+		return 0, nil
 	}
 	n, err := s.Producer.RetryEach(ctx, refs, s.Caller.audit(reason))
 	if err == nil {
@@ -69,15 +147,26 @@ func (s Service) Retry(ctx context.Context, sequences []int64, reason string) (i
 	return n, err
 }
 
-// delayedByHandler reads the job's history, because nothing else tells a handler's delay from a back-off
+// delayedByHandler uses the job's history, because nothing else tells a handler's delay from a back-off
 // after a restart.
-func (s Service) delayedByHandler(ctx context.Context, job endpoint.JobSummary) (bool, error) {
-	if job.Phase != delivery.JobScheduled {
-		return false, nil
+func delayedByHandler(job endpoint.JobDetails) bool {
+	n := len(job.History)
+	return job.Phase == delivery.JobScheduled && n > 0 && job.History[n-1].Outcome == protocol.Delayed
+}
+
+func (s Service) redriveEach(ctx context.Context, jobs []endpoint.JobDetails, reason string) (int, error) {
+	if len(jobs) == 0 {
+		return 0, nil
 	}
-	details, err := s.Producer.Inspect(ctx, job.MessageID)
-	n := len(details.History)
-	return n > 0 && details.History[n-1].Outcome == protocol.Delayed, err
+	letters := make([]jobjson.DeadLetter, len(jobs))
+	for i, job := range jobs {
+		letters[i] = jobjson.DeadLetter{ID: job.MessageID, Sequence: job.StoreSeq}
+	}
+	decided, err := s.DecideMany(ctx, Redrive, letters, reason, MaxWait)
+	if err == nil && decided.Next != 0 {
+		err = fmt.Errorf("%w: the queue did not redrive a page of dead letters in time", endpoint.ErrUnavailable)
+	}
+	return int(decided.Done), err
 }
 
 // cancelListed is Producer.CancelJobs for the states that only readJobs knows.

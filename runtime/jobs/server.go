@@ -188,6 +188,16 @@ func (s *Server) RetryJob(ctx context.Context, r *pb.RetryJobRequest) (*pb.Retry
 	return &pb.RetryJobResponse{}, service.RetryJob(ctx, r.GetReason(), r.GetMessageId())
 }
 
+// RetryMatchingJobs implements pb.JobsServer.
+func (s *Server) RetryMatchingJobs(ctx context.Context, r *pb.RetryMatchingJobsRequest) (*pb.RetryMatchingJobsResponse, error) {
+	service, err := s.admit(ctx, ToRetry)
+	if err != nil {
+		return nil, err
+	}
+	done, err := service.RetryMany(ctx, r.GetBatch(), queryOf(r.GetFilter()), r.GetReason())
+	return &pb.RetryMatchingJobsResponse{Retried: int64(done.Retried), Forbidden: int64(done.Forbidden), Next: done.Next}, err
+}
+
 // CompareJob implements pb.JobsServer.
 func (s *Server) CompareJob(ctx context.Context, r *pb.CompareJobRequest) (*pb.CompareJobResponse, error) {
 	service, err := s.admit(ctx, ToCompare)

@@ -87,7 +87,7 @@ def serve_requests(file: str) -> None:
             case ["look-up", id]:
                 return client.job(id).status().attempts
             case ["retry", task]:
-                return sum(client.job(job.id).retry() for job in client.jobs(type=task, state="retrying"))
+                return client.retry_jobs(state="retrying", type=task)
         return ""
 
     for line in sys.stdin:

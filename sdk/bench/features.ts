@@ -69,13 +69,7 @@ async function serveRequests(file: string): Promise<void> {
     list: (type, state) => list({ type: given(type), state: given(state) as JobFilter["state"] }),
     "dead-letters": () => list({ state: "failed" }),
     "look-up": async (id) => (await client.job(id).status()).attempts,
-    async retry(type) {
-      let retried = 0;
-      for await (const job of client.jobs({ type, state: "retrying" })) {
-        if (await client.job(job.id).retry()) retried++;
-      }
-      return retried;
-    },
+    retry: (type) => client.retryJobs({ type, state: "retrying" }),
   };
   for await (const line of createInterface({ input: process.stdin })) {
     const [request = "", ...args] = line.split(" ");

@@ -87,6 +87,8 @@ def perform(request: dict[str, Any]) -> object:
         case "jobs":
             jobs = client.jobs(**options)
             return settle(collect(jobs)) if isinstance(jobs, AsyncIterator) else list(jobs)
+        case "retryJobs":
+            return settle(client.retry_jobs(**options))
         case "warnings":
             return list(warnings)
         case "verify":

@@ -2,7 +2,7 @@
 
 import { createInterface } from "node:readline";
 import { format } from "node:util";
-import { App, Client, type Task, Unavailable, verifyCallback, WorkpullingError } from "workpulling";
+import { App, Client, type RetryFilter, type Task, Unavailable, verifyCallback, WorkpullingError } from "workpulling";
 
 interface Request {
   number: number;
@@ -16,6 +16,7 @@ interface Request {
     | "results"
     | "counts"
     | "jobs"
+    | "retryJobs"
     | "verify"
     | "warnings"
     | "status"
@@ -93,6 +94,8 @@ async function perform(request: Request): Promise<unknown> {
       return client.counts(options);
     case "jobs":
       return Array.fromAsync(client.jobs(options));
+    case "retryJobs":
+      return client.retryJobs(options as RetryFilter);
     case "warnings":
       return warnings;
     case "verify":

@@ -174,6 +174,7 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 	route("DELETE /v1/flows/{flow}/jobs", i.onJobs(i.cancelJobs), jobs.ToCancelMany...)
 	route("POST /v1/flows/{flow}/jobs/cancel", i.onJobs(i.cancelJobs), jobs.ToCancelMany...)
 	route("POST /v1/flows/{flow}/jobs/retry", i.onJobs(i.retryJobs), jobs.ToRun...)
+	route("POST /v1/flows/{flow}/retries", i.onJobs(i.retryMatchingJobs), jobs.ToRetry...)
 	route("POST /v1/flows/{flow}/jobs/{id}/run", i.changeJob(jobs.Service.RunNow), jobs.ToRun...)
 	route("POST /v1/flows/{flow}/jobs/{id}/retry", i.changeJob(jobs.Service.RetryJob), jobs.ToRetry...)
 	route("POST /v1/flows/{flow}/jobs/{id}/erase", i.changeJob(jobs.Service.Erase), jobs.ToErase...)

@@ -268,6 +268,24 @@ func (i *Intake) retryJobs(w http.ResponseWriter, r *http.Request, s jobs.Servic
 	return nil
 }
 
+func (i *Intake) retryMatchingJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	filter, err := filterOf(r, jobs.MaxPage, jobs.MaxPage, "state", "key", "id", "type", "since", "after", "limit")
+	if err != nil {
+		return err
+	}
+	reason, err := reasonOf(w, r)
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, 2*i.options.StoreTimeout)
+	done, err := s.RetryMany(r.Context(), "", filter, reason)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, done)
+	return nil
+}
+
 // changeJob makes an action of an operation that takes a reason and has no answer.
 func (i *Intake) changeJob(change func(s jobs.Service, ctx context.Context, reason string, ids ...string) error) action {
 	return i.onJob(func(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {

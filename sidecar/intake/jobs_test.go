@@ -164,6 +164,7 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 		{"admin", "DELETE jobs?key=t2", 200, `{"cancelled":1,"requested":0}`},
 
 		{"admin", "POST jobs/retry?sequence=1&sequence=2&sequence=999", 200, `{"retried":0}`},
+		{"admin", "POST retries?state=retrying", 200, `{"retried":0,"forbidden":0}`},
 		{"admin", "POST jobs/retry", 400, "sequence"},
 		{"admin", "POST jobs/retry?sequence=1&type=t", 400, "no other"},
 		{"admin", "POST jobs/retry?sequence=", 400, "positive"},

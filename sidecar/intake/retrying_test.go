@@ -145,3 +145,59 @@ func TestFiltersSelectFailingJobsInEveryAPI(t *testing.T) {
 	}...)
 	w.awaits(map[string]string{"reminder": "scheduled 0", "member": "cancelled 2", "keyed": "cancelled 1", "b": "cancelled 1"})
 }
+
+func TestTheAppRetriesItsOwnJobsByFilter(t *testing.T) {
+	w := newFailingWorld(t, nil)
+	w.work(w.handle)
+	handler := w.server.Config.Handler
+	submit := func(user, id, rest string) step {
+		return step{user, "POST jobs Idempotency-Key:" + id + " " + rest, 201, ""}
+	}
+	play(t, handler, submit("shop", "first", "Workpulling-Type:send f"), submit("alice", "tenant", "Workpulling-Type:send f"),
+		submit("shop", "second", "Workpulling-Type:send ff"), submit("shop", "other-task", "f"), submit("shop", "delayed", "Workpulling-Type:send fd"),
+		submit("shop", "reminder", "Workpulling-Delay:1h Workpulling-Type:send x"), submit("shop", "dead", "r"), submit("alice", "dead", "r"))
+	w.awaits(map[string]string{
+		"first": "scheduled 1", "second": "scheduled 1", "other-task": "scheduled 1", "delayed": "scheduled 1", "|alice|tenant": "scheduled 1",
+		"dead": "dead-lettered 1", "|alice|dead": "dead-lettered 1",
+	})
+
+	play(t, handler, []step{
+		{"alice", "POST retries?state=retrying", 403, "browse"},
+		{"tasks", "POST retries", 400, "the state must be"},
+		{"tasks", "POST retries?state=scheduled", 400, "the state must be"},
+		{"tasks", "POST retries?state=held", 400, "the state must be"},
+		{"tasks", "POST retries?state=retrying&typ=send", 400, "typ"},
+		{"tasks", "POST retries?state=retrying&type=send&limit=2", 200, `{"retried":1,"forbidden":1,"next":2}`},
+		{"tasks", "POST retries?state=retrying&type=send&after=2", 200, `{"retried":2,"forbidden":0}`},
+		{"tasks", "POST retries?state=failed", 200, `{"retried":1,"forbidden":1}`},
+	}...)
+	w.awaits(map[string]string{
+		"first": "confirmed 2", "second": "scheduled 2", "delayed": "scheduled 2", "dead": "confirmed 2",
+		"other-task": "scheduled 1", "reminder": "scheduled 0", "|alice|tenant": "scheduled 1", "|alice|dead": "dead-lettered 1",
+	})
+
+	play(t, handler, step{"admin", "POST retries?state=retrying&type=send", 200, `{"retried":2,"forbidden":0}`})
+	w.awaits(map[string]string{"second": "confirmed 3", "|alice|tenant": "confirmed 2", "delayed": "scheduled 2"})
+}
+
+func TestGoRetriesEveryPageAndReportsForeignJobs(t *testing.T) {
+	w, ctx := newFailingWorld(t, nil), t.Context()
+	w.work(w.handle)
+	var rights grants
+	rights.verbs.Store(&[]string{"create", "get", "browse", "share"})
+	server := &jobservice.Server{Producer: func() *endpoint.Producer { return w.producer }, Access: jobservice.ByToken(&rights)}
+	_, app := serveGRPC(t, server.Register)
+	submit := func(user, rest string) step { return step{user, "POST jobs Idempotency-Key:" + rest, 201, ""} }
+	play(t, w.server.Config.Handler, submit("shop", "a r"), submit("alice", "tenant r"), submit("shop", "member Workpulling-Batch:may r"), submit("shop", "b r"))
+	const dead = "dead-lettered 1"
+	w.awaits(map[string]string{"a": dead, "|alice|tenant": dead, "member": dead, "b": dead})
+
+	w.Expect(app.RetryJobs(ctx, workpulling.JobFilter{}, "")).Error().To(MatchError(workpulling.ErrInvalid))
+	w.Expect(app.RetryJobs(ctx, workpulling.JobFilter{State: workpulling.StateDeadLettered, Batch: "may"}, "")).To(Equal(1))
+	w.awaits(map[string]string{"member": "confirmed 2", "a": dead})
+
+	retried, err := app.RetryJobs(ctx, workpulling.JobFilter{State: workpulling.StateDeadLettered, Limit: 1}, "")
+	w.Expect(retried).To(Equal(2))
+	w.Expect(err).To(And(MatchError(workpulling.ErrForbidden), MatchError(ContainSubstring("but not 1 of other accounts"))))
+	w.awaits(map[string]string{"a": "confirmed 2", "b": "confirmed 2", "|alice|tenant": dead})
+}

@@ -24,6 +24,7 @@ func TestTheAppAndATenantReachOnlyTheirOwnJobs(t *testing.T) {
 		{submitter, post, "/jobs", "flow", refused},
 		{tasksOfApp, get, tenantsJob + "/result", "", refused},
 		{tasksOfApp, post, tenantsJob + "/retry", "", refused},
+		{tasksOfApp, post, "/retries?state=failed", "", `"retried":0`},
 		{tasksOfApp, remove, tenantsJob, "", refused},
 		{tasksOfApp, post, "/jobs/cancel?all=true", "", refused},
 		{tasksOfApp, get, "/jobs/order/payload", "", refused},

@@ -53,13 +53,16 @@ const (
 	// No verb of the first release lists, cancels or reads jobs, apart from the caller's own.
 	forJobs   = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden forbidden forbidden forbidden token-missing token-missing token-audience forbidden forbidden served"
 	forOwners = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served served address-unknown token-audience forbidden forbidden served"
+	// No column has both browse and a verb that retries. The app has, and app_test.go covers it.
+	forRetries = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden forbidden forbidden forbidden forbidden address-unknown token-audience forbidden forbidden forbidden"
 	// Of gRPC, which knows no neighbours.
-	forOwnersOverGRPC = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served token-missing token-missing token-audience forbidden forbidden served"
-	forProducers      = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served token-missing token-missing token-audience forbidden forbidden forbidden"
-	forWorkers        = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience serviceaccount pod-foreign pod-unknown pod-unknown served pod-foreign token-missing token-missing token-audience serviceaccount pod-unknown pod-unknown"
-	forOperator       = "certificate-required no-tls bad-certificate bad-certificate served certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required"
-	forScaler         = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount token-missing token-missing token-audience served serviceaccount serviceaccount"
-	forReports        = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience pod-unknown pod-foreign pod-unknown pod-unknown pod-foreign served token-missing token-missing token-audience pod-unknown pod-unknown pod-unknown"
+	forOwnersOverGRPC  = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served token-missing token-missing token-audience forbidden forbidden served"
+	forRetriesOverGRPC = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden forbidden forbidden forbidden token-missing token-missing token-audience forbidden forbidden forbidden"
+	forProducers       = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served token-missing token-missing token-audience forbidden forbidden forbidden"
+	forWorkers         = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience serviceaccount pod-foreign pod-unknown pod-unknown served pod-foreign token-missing token-missing token-audience serviceaccount pod-unknown pod-unknown"
+	forOperator        = "certificate-required no-tls bad-certificate bad-certificate served certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required"
+	forScaler          = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount token-missing token-missing token-audience served serviceaccount serviceaccount"
+	forReports         = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience pod-unknown pod-foreign pod-unknown pod-unknown pod-foreign served token-missing token-missing token-audience pod-unknown pod-unknown pod-unknown"
 )
 
 // The table. What a listener does not serve is absent, and needs no row: TestTheTable tries every method of every service on every gRPC listener, and every
@@ -81,6 +84,7 @@ var table = []row{
 	{producerStreams, "workpulling.v1.Jobs/CancelMatchingJobs", forJobs},
 	{producerStreams, "workpulling.v1.Jobs/RunJob", forJobs},
 	{producerStreams, "workpulling.v1.Jobs/RetryJob", forProducers},
+	{producerStreams, "workpulling.v1.Jobs/RetryMatchingJobs", forRetriesOverGRPC},
 	{producerStreams, "workpulling.v1.Jobs/CompareJob", forProducers},
 	{producerStreams, "workpulling.v1.Jobs/CountJobs", forJobs},
 	{producerStreams, "workpulling.v1.Erasures/EraseJob", forJobs},
@@ -118,6 +122,7 @@ var table = []row{
 	{producerIntake, "POST /v1/flows/{flow}/jobs/retry", forJobs},
 	{producerIntake, "POST /v1/flows/{flow}/jobs/{id}/run", forJobs},
 	{producerIntake, "POST /v1/flows/{flow}/jobs/{id}/retry", forApps},
+	{producerIntake, "POST /v1/flows/{flow}/retries", forRetries},
 	{producerIntake, "POST /v1/flows/{flow}/jobs/{id}/erase", forJobs},
 	{producerIntake, "POST /v1/flows/{flow}/schedules/{schedule}/run", forJobs},
 	{producerIntake, "GET /v1/flows/{flow}/batches", forJobs},
@@ -157,6 +162,7 @@ var table = []row{
 	{intakeSocket, "POST /v1/flows/{flow}/jobs/retry", "forbidden"},
 	{intakeSocket, "POST /v1/flows/{flow}/jobs/{id}/run", "forbidden"},
 	{intakeSocket, "POST /v1/flows/{flow}/jobs/{id}/retry", served},
+	{intakeSocket, "POST /v1/flows/{flow}/retries", "forbidden"},
 	{intakeSocket, "POST /v1/flows/{flow}/jobs/{id}/erase", "forbidden"},
 	{intakeSocket, "POST /v1/flows/{flow}/schedules/{schedule}/run", "forbidden"},
 	{intakeSocket, "GET /v1/flows/{flow}/batches", "forbidden"},
@@ -191,6 +197,7 @@ var table = []row{
 	{producerSocket, "workpulling.v1.Jobs/CancelMatchingJobs", "forbidden"},
 	{producerSocket, "workpulling.v1.Jobs/RunJob", "forbidden"},
 	{producerSocket, "workpulling.v1.Jobs/RetryJob", served},
+	{producerSocket, "workpulling.v1.Jobs/RetryMatchingJobs", "forbidden"},
 	{producerSocket, "workpulling.v1.Jobs/CompareJob", served},
 	{producerSocket, "workpulling.v1.Jobs/CountJobs", "forbidden"},
 	{producerSocket, "workpulling.v1.Erasures/EraseJob", "forbidden"},

@@ -1994,6 +1994,130 @@ func (*RetryJobResponse) Descriptor() ([]byte, []int) {
 	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{31}
 }
 
+type RetryMatchingJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// filter must have the state retrying or dead-lettered. Its limit is 1,000 by default.
+	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	// batch, if set, selects that batch's jobs.
+	Batch         string `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryMatchingJobsRequest) Reset() {
+	*x = RetryMatchingJobsRequest{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryMatchingJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryMatchingJobsRequest) ProtoMessage() {}
+
+func (x *RetryMatchingJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryMatchingJobsRequest.ProtoReflect.Descriptor instead.
+func (*RetryMatchingJobsRequest) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *RetryMatchingJobsRequest) GetFilter() *JobFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *RetryMatchingJobsRequest) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *RetryMatchingJobsRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type RetryMatchingJobsResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Retried int64                  `protobuf:"varint,1,opt,name=retried,proto3" json:"retried,omitempty"`
+	// forbidden counts the matches of other owners, which the caller may not retry.
+	Forbidden int64 `protobuf:"varint,2,opt,name=forbidden,proto3" json:"forbidden,omitempty"`
+	// next is 0 on the last page.
+	Next          int64 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryMatchingJobsResponse) Reset() {
+	*x = RetryMatchingJobsResponse{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryMatchingJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryMatchingJobsResponse) ProtoMessage() {}
+
+func (x *RetryMatchingJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryMatchingJobsResponse.ProtoReflect.Descriptor instead.
+func (*RetryMatchingJobsResponse) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *RetryMatchingJobsResponse) GetRetried() int64 {
+	if x != nil {
+		return x.Retried
+	}
+	return 0
+}
+
+func (x *RetryMatchingJobsResponse) GetForbidden() int64 {
+	if x != nil {
+		return x.Forbidden
+	}
+	return 0
+}
+
+func (x *RetryMatchingJobsResponse) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
 type CompareJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	MessageId     string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
@@ -2005,7 +2129,7 @@ type CompareJobRequest struct {
 
 func (x *CompareJobRequest) Reset() {
 	*x = CompareJobRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2141,7 @@ func (x *CompareJobRequest) String() string {
 func (*CompareJobRequest) ProtoMessage() {}
 
 func (x *CompareJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[32]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2154,7 @@ func (x *CompareJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareJobRequest.ProtoReflect.Descriptor instead.
 func (*CompareJobRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{32}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CompareJobRequest) GetMessageId() string {
@@ -2062,7 +2186,7 @@ type CompareJobResponse struct {
 
 func (x *CompareJobResponse) Reset() {
 	*x = CompareJobResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2198,7 @@ func (x *CompareJobResponse) String() string {
 func (*CompareJobResponse) ProtoMessage() {}
 
 func (x *CompareJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[33]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2211,7 @@ func (x *CompareJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareJobResponse.ProtoReflect.Descriptor instead.
 func (*CompareJobResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{33}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{35}
 }
 
 type CountJobsRequest struct {
@@ -2100,7 +2224,7 @@ type CountJobsRequest struct {
 
 func (x *CountJobsRequest) Reset() {
 	*x = CountJobsRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2236,7 @@ func (x *CountJobsRequest) String() string {
 func (*CountJobsRequest) ProtoMessage() {}
 
 func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[34]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2249,7 @@ func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsRequest.ProtoReflect.Descriptor instead.
 func (*CountJobsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{34}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CountJobsRequest) GetType() string {
@@ -2148,7 +2272,7 @@ type CountJobsResponse struct {
 
 func (x *CountJobsResponse) Reset() {
 	*x = CountJobsResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[35]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2284,7 @@ func (x *CountJobsResponse) String() string {
 func (*CountJobsResponse) ProtoMessage() {}
 
 func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[35]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2297,7 @@ func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsResponse.ProtoReflect.Descriptor instead.
 func (*CountJobsResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{35}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CountJobsResponse) GetScheduled() int64 {
@@ -2223,7 +2347,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[36]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2359,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[36]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2372,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{36}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListDeadLettersRequest) GetAfter() int64 {
@@ -2276,7 +2400,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[37]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2412,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[37]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2425,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{37}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -2336,7 +2460,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[38]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2472,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[38]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2485,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{38}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeadLetter) GetMessageId() string {
@@ -2425,7 +2549,7 @@ type DeadLetterRequest struct {
 
 func (x *DeadLetterRequest) Reset() {
 	*x = DeadLetterRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[39]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2561,7 @@ func (x *DeadLetterRequest) String() string {
 func (*DeadLetterRequest) ProtoMessage() {}
 
 func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[39]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2574,7 @@ func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*DeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{39}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeadLetterRequest) GetMessageId() string {
@@ -2475,7 +2599,7 @@ type DeadLetterResponse struct {
 
 func (x *DeadLetterResponse) Reset() {
 	*x = DeadLetterResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[40]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2611,7 @@ func (x *DeadLetterResponse) String() string {
 func (*DeadLetterResponse) ProtoMessage() {}
 
 func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[40]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2624,7 @@ func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*DeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{40}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{42}
 }
 
 var File_protocol_v1_jobs_proto protoreflect.FileDescriptor
@@ -2666,7 +2790,15 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x12\n" +
-	"\x10RetryJobResponse\"\xd2\x01\n" +
+	"\x10RetryJobResponse\"{\n" +
+	"\x18RetryMatchingJobsRequest\x121\n" +
+	"\x06filter\x18\x01 \x01(\v2\x19.workpulling.v1.JobFilterR\x06filter\x12\x14\n" +
+	"\x05batch\x18\x02 \x01(\tR\x05batch\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"g\n" +
+	"\x19RetryMatchingJobsResponse\x12\x18\n" +
+	"\aretried\x18\x01 \x01(\x03R\aretried\x12\x1c\n" +
+	"\tforbidden\x18\x02 \x01(\x03R\tforbidden\x12\x12\n" +
+	"\x04next\x18\x03 \x01(\x03R\x04next\"\xd2\x01\n" +
 	"\x11CompareJobRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12H\n" +
@@ -2704,7 +2836,7 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x14\n" +
-	"\x12DeadLetterResponse2\xe9\a\n" +
+	"\x12DeadLetterResponse2\xd3\b\n" +
 	"\x04Jobs\x12b\n" +
 	"\x0fGetCapabilities\x12&.workpulling.v1.GetCapabilitiesRequest\x1a'.workpulling.v1.GetCapabilitiesResponse\x12B\n" +
 	"\x06GetJob\x12\x1d.workpulling.v1.GetJobRequest\x1a\x19.workpulling.v1.JobStatus\x12M\n" +
@@ -2716,7 +2848,8 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\tCancelJob\x12 .workpulling.v1.CancelJobRequest\x1a!.workpulling.v1.CancelJobResponse\x12k\n" +
 	"\x12CancelMatchingJobs\x12).workpulling.v1.CancelMatchingJobsRequest\x1a*.workpulling.v1.CancelMatchingJobsResponse\x12G\n" +
 	"\x06RunJob\x12\x1d.workpulling.v1.RunJobRequest\x1a\x1e.workpulling.v1.RunJobResponse\x12M\n" +
-	"\bRetryJob\x12\x1f.workpulling.v1.RetryJobRequest\x1a .workpulling.v1.RetryJobResponse\x12S\n" +
+	"\bRetryJob\x12\x1f.workpulling.v1.RetryJobRequest\x1a .workpulling.v1.RetryJobResponse\x12h\n" +
+	"\x11RetryMatchingJobs\x12(.workpulling.v1.RetryMatchingJobsRequest\x1a).workpulling.v1.RetryMatchingJobsResponse\x12S\n" +
 	"\n" +
 	"CompareJob\x12!.workpulling.v1.CompareJobRequest\x1a\".workpulling.v1.CompareJobResponse\x12P\n" +
 	"\tCountJobs\x12 .workpulling.v1.CountJobsRequest\x1a!.workpulling.v1.CountJobsResponse2\xa6\x02\n" +
@@ -2745,7 +2878,7 @@ func file_protocol_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_protocol_v1_jobs_proto_rawDescData
 }
 
-var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*SubmitUniqueJobRequest)(nil),     // 0: workpulling.v1.SubmitUniqueJobRequest
 	(*SubmitUniqueJobResponse)(nil),    // 1: workpulling.v1.SubmitUniqueJobResponse
@@ -2779,93 +2912,98 @@ var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*RunJobResponse)(nil),             // 29: workpulling.v1.RunJobResponse
 	(*RetryJobRequest)(nil),            // 30: workpulling.v1.RetryJobRequest
 	(*RetryJobResponse)(nil),           // 31: workpulling.v1.RetryJobResponse
-	(*CompareJobRequest)(nil),          // 32: workpulling.v1.CompareJobRequest
-	(*CompareJobResponse)(nil),         // 33: workpulling.v1.CompareJobResponse
-	(*CountJobsRequest)(nil),           // 34: workpulling.v1.CountJobsRequest
-	(*CountJobsResponse)(nil),          // 35: workpulling.v1.CountJobsResponse
-	(*ListDeadLettersRequest)(nil),     // 36: workpulling.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 37: workpulling.v1.ListDeadLettersResponse
-	(*DeadLetter)(nil),                 // 38: workpulling.v1.DeadLetter
-	(*DeadLetterRequest)(nil),          // 39: workpulling.v1.DeadLetterRequest
-	(*DeadLetterResponse)(nil),         // 40: workpulling.v1.DeadLetterResponse
-	nil,                                // 41: workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
-	nil,                                // 42: workpulling.v1.ReplaceJobRequest.HeadersEntry
-	nil,                                // 43: workpulling.v1.GetPayloadResponse.HeadersEntry
-	nil,                                // 44: workpulling.v1.CompareJobRequest.HeadersEntry
-	(StoreVerdict)(0),                  // 45: workpulling.v1.StoreVerdict
-	(*timestamppb.Timestamp)(nil),      // 46: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),        // 47: google.protobuf.Duration
+	(*RetryMatchingJobsRequest)(nil),   // 32: workpulling.v1.RetryMatchingJobsRequest
+	(*RetryMatchingJobsResponse)(nil),  // 33: workpulling.v1.RetryMatchingJobsResponse
+	(*CompareJobRequest)(nil),          // 34: workpulling.v1.CompareJobRequest
+	(*CompareJobResponse)(nil),         // 35: workpulling.v1.CompareJobResponse
+	(*CountJobsRequest)(nil),           // 36: workpulling.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),          // 37: workpulling.v1.CountJobsResponse
+	(*ListDeadLettersRequest)(nil),     // 38: workpulling.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 39: workpulling.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 40: workpulling.v1.DeadLetter
+	(*DeadLetterRequest)(nil),          // 41: workpulling.v1.DeadLetterRequest
+	(*DeadLetterResponse)(nil),         // 42: workpulling.v1.DeadLetterResponse
+	nil,                                // 43: workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
+	nil,                                // 44: workpulling.v1.ReplaceJobRequest.HeadersEntry
+	nil,                                // 45: workpulling.v1.GetPayloadResponse.HeadersEntry
+	nil,                                // 46: workpulling.v1.CompareJobRequest.HeadersEntry
+	(StoreVerdict)(0),                  // 47: workpulling.v1.StoreVerdict
+	(*timestamppb.Timestamp)(nil),      // 48: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 49: google.protobuf.Duration
 }
 var file_protocol_v1_jobs_proto_depIdxs = []int32{
-	41, // 0: workpulling.v1.SubmitUniqueJobRequest.headers:type_name -> workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
-	45, // 1: workpulling.v1.SubmitUniqueJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
-	42, // 2: workpulling.v1.ReplaceJobRequest.headers:type_name -> workpulling.v1.ReplaceJobRequest.HeadersEntry
-	45, // 3: workpulling.v1.ReplaceJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
-	46, // 4: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
-	46, // 5: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
-	46, // 6: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
+	43, // 0: workpulling.v1.SubmitUniqueJobRequest.headers:type_name -> workpulling.v1.SubmitUniqueJobRequest.HeadersEntry
+	47, // 1: workpulling.v1.SubmitUniqueJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
+	44, // 2: workpulling.v1.ReplaceJobRequest.headers:type_name -> workpulling.v1.ReplaceJobRequest.HeadersEntry
+	47, // 3: workpulling.v1.ReplaceJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
+	48, // 4: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
+	48, // 5: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
+	48, // 6: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
 	11, // 7: workpulling.v1.JobStatus.progress:type_name -> workpulling.v1.ReportedProgress
 	12, // 8: workpulling.v1.JobStatus.history:type_name -> workpulling.v1.FinishedAttempt
-	46, // 9: workpulling.v1.JobStatus.started_at:type_name -> google.protobuf.Timestamp
-	46, // 10: workpulling.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
-	46, // 11: workpulling.v1.JobStatus.running_since:type_name -> google.protobuf.Timestamp
-	46, // 12: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
-	46, // 13: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
-	47, // 14: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
+	48, // 9: workpulling.v1.JobStatus.started_at:type_name -> google.protobuf.Timestamp
+	48, // 10: workpulling.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	48, // 11: workpulling.v1.JobStatus.running_since:type_name -> google.protobuf.Timestamp
+	48, // 12: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
+	48, // 13: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
+	49, // 14: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
 	14, // 15: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
 	13, // 16: workpulling.v1.FinishedAttempt.log:type_name -> workpulling.v1.AttemptLog
-	46, // 17: workpulling.v1.JobFilter.since:type_name -> google.protobuf.Timestamp
+	48, // 17: workpulling.v1.JobFilter.since:type_name -> google.protobuf.Timestamp
 	15, // 18: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
 	10, // 19: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
 	20, // 20: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
-	43, // 21: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
-	47, // 22: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
+	45, // 21: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
+	49, // 22: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
 	15, // 23: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
 	15, // 24: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
-	44, // 25: workpulling.v1.CompareJobRequest.headers:type_name -> workpulling.v1.CompareJobRequest.HeadersEntry
-	38, // 26: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
-	46, // 27: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
-	7,  // 28: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
-	9,  // 29: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
-	16, // 30: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
-	18, // 31: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
-	21, // 32: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
-	23, // 33: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
-	24, // 34: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
-	26, // 35: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
-	28, // 36: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
-	30, // 37: workpulling.v1.Jobs.RetryJob:input_type -> workpulling.v1.RetryJobRequest
-	32, // 38: workpulling.v1.Jobs.CompareJob:input_type -> workpulling.v1.CompareJobRequest
-	34, // 39: workpulling.v1.Jobs.CountJobs:input_type -> workpulling.v1.CountJobsRequest
-	36, // 40: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
-	39, // 41: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	39, // 42: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	4,  // 43: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
-	2,  // 44: workpulling.v1.Erasures.EraseJob:input_type -> workpulling.v1.EraseJobRequest
-	0,  // 45: workpulling.v1.UniqueJobs.SubmitUniqueJob:input_type -> workpulling.v1.SubmitUniqueJobRequest
-	8,  // 46: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
-	10, // 47: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
-	17, // 48: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
-	19, // 49: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
-	22, // 50: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
-	14, // 51: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
-	25, // 52: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
-	27, // 53: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	29, // 54: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
-	31, // 55: workpulling.v1.Jobs.RetryJob:output_type -> workpulling.v1.RetryJobResponse
-	33, // 56: workpulling.v1.Jobs.CompareJob:output_type -> workpulling.v1.CompareJobResponse
-	35, // 57: workpulling.v1.Jobs.CountJobs:output_type -> workpulling.v1.CountJobsResponse
-	37, // 58: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
-	40, // 59: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	40, // 60: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	5,  // 61: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
-	3,  // 62: workpulling.v1.Erasures.EraseJob:output_type -> workpulling.v1.EraseJobResponse
-	1,  // 63: workpulling.v1.UniqueJobs.SubmitUniqueJob:output_type -> workpulling.v1.SubmitUniqueJobResponse
-	46, // [46:64] is the sub-list for method output_type
-	28, // [28:46] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	15, // 25: workpulling.v1.RetryMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	46, // 26: workpulling.v1.CompareJobRequest.headers:type_name -> workpulling.v1.CompareJobRequest.HeadersEntry
+	40, // 27: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
+	48, // 28: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
+	7,  // 29: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
+	9,  // 30: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
+	16, // 31: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
+	18, // 32: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
+	21, // 33: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
+	23, // 34: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
+	24, // 35: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
+	26, // 36: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
+	28, // 37: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
+	30, // 38: workpulling.v1.Jobs.RetryJob:input_type -> workpulling.v1.RetryJobRequest
+	32, // 39: workpulling.v1.Jobs.RetryMatchingJobs:input_type -> workpulling.v1.RetryMatchingJobsRequest
+	34, // 40: workpulling.v1.Jobs.CompareJob:input_type -> workpulling.v1.CompareJobRequest
+	36, // 41: workpulling.v1.Jobs.CountJobs:input_type -> workpulling.v1.CountJobsRequest
+	38, // 42: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
+	41, // 43: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	41, // 44: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	4,  // 45: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
+	2,  // 46: workpulling.v1.Erasures.EraseJob:input_type -> workpulling.v1.EraseJobRequest
+	0,  // 47: workpulling.v1.UniqueJobs.SubmitUniqueJob:input_type -> workpulling.v1.SubmitUniqueJobRequest
+	8,  // 48: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
+	10, // 49: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
+	17, // 50: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
+	19, // 51: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
+	22, // 52: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
+	14, // 53: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
+	25, // 54: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
+	27, // 55: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	29, // 56: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
+	31, // 57: workpulling.v1.Jobs.RetryJob:output_type -> workpulling.v1.RetryJobResponse
+	33, // 58: workpulling.v1.Jobs.RetryMatchingJobs:output_type -> workpulling.v1.RetryMatchingJobsResponse
+	35, // 59: workpulling.v1.Jobs.CompareJob:output_type -> workpulling.v1.CompareJobResponse
+	37, // 60: workpulling.v1.Jobs.CountJobs:output_type -> workpulling.v1.CountJobsResponse
+	39, // 61: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
+	42, // 62: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	42, // 63: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	5,  // 64: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
+	3,  // 65: workpulling.v1.Erasures.EraseJob:output_type -> workpulling.v1.EraseJobResponse
+	1,  // 66: workpulling.v1.UniqueJobs.SubmitUniqueJob:output_type -> workpulling.v1.SubmitUniqueJobResponse
+	48, // [48:67] is the sub-list for method output_type
+	29, // [29:48] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_jobs_proto_init() }
@@ -2880,7 +3018,7 @@ func file_protocol_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_jobs_proto_rawDesc), len(file_protocol_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

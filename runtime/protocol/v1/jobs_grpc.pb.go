@@ -29,6 +29,7 @@ const (
 	Jobs_CancelMatchingJobs_FullMethodName = "/workpulling.v1.Jobs/CancelMatchingJobs"
 	Jobs_RunJob_FullMethodName             = "/workpulling.v1.Jobs/RunJob"
 	Jobs_RetryJob_FullMethodName           = "/workpulling.v1.Jobs/RetryJob"
+	Jobs_RetryMatchingJobs_FullMethodName  = "/workpulling.v1.Jobs/RetryMatchingJobs"
 	Jobs_CompareJob_FullMethodName         = "/workpulling.v1.Jobs/CompareJob"
 	Jobs_CountJobs_FullMethodName          = "/workpulling.v1.Jobs/CountJobs"
 )
@@ -61,6 +62,8 @@ type JobsClient interface {
 	RunJob(ctx context.Context, in *RunJobRequest, opts ...grpc.CallOption) (*RunJobResponse, error)
 	// RetryJob needs update, or create for the caller's own job. It redrives a dead letter, or ends a back-off.
 	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*RetryJobResponse, error)
+	// RetryMatchingJobs needs browse, and the verbs of RetryJob. It retries one page of jobs.
+	RetryMatchingJobs(ctx context.Context, in *RetryMatchingJobsRequest, opts ...grpc.CallOption) (*RetryMatchingJobsResponse, error)
 	// CompareJob needs create, and stores nothing. It fails if the job with the id has succeeded with other content.
 	CompareJob(ctx context.Context, in *CompareJobRequest, opts ...grpc.CallOption) (*CompareJobResponse, error)
 	// CountJobs needs browse.
@@ -175,6 +178,16 @@ func (c *jobsClient) RetryJob(ctx context.Context, in *RetryJobRequest, opts ...
 	return out, nil
 }
 
+func (c *jobsClient) RetryMatchingJobs(ctx context.Context, in *RetryMatchingJobsRequest, opts ...grpc.CallOption) (*RetryMatchingJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetryMatchingJobsResponse)
+	err := c.cc.Invoke(ctx, Jobs_RetryMatchingJobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *jobsClient) CompareJob(ctx context.Context, in *CompareJobRequest, opts ...grpc.CallOption) (*CompareJobResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CompareJobResponse)
@@ -223,6 +236,8 @@ type JobsServer interface {
 	RunJob(context.Context, *RunJobRequest) (*RunJobResponse, error)
 	// RetryJob needs update, or create for the caller's own job. It redrives a dead letter, or ends a back-off.
 	RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error)
+	// RetryMatchingJobs needs browse, and the verbs of RetryJob. It retries one page of jobs.
+	RetryMatchingJobs(context.Context, *RetryMatchingJobsRequest) (*RetryMatchingJobsResponse, error)
 	// CompareJob needs create, and stores nothing. It fails if the job with the id has succeeded with other content.
 	CompareJob(context.Context, *CompareJobRequest) (*CompareJobResponse, error)
 	// CountJobs needs browse.
@@ -266,6 +281,9 @@ func (UnimplementedJobsServer) RunJob(context.Context, *RunJobRequest) (*RunJobR
 }
 func (UnimplementedJobsServer) RetryJob(context.Context, *RetryJobRequest) (*RetryJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryJob not implemented")
+}
+func (UnimplementedJobsServer) RetryMatchingJobs(context.Context, *RetryMatchingJobsRequest) (*RetryMatchingJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetryMatchingJobs not implemented")
 }
 func (UnimplementedJobsServer) CompareJob(context.Context, *CompareJobRequest) (*CompareJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CompareJob not implemented")
@@ -474,6 +492,24 @@ func _Jobs_RetryJob_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Jobs_RetryMatchingJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetryMatchingJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobsServer).RetryMatchingJobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Jobs_RetryMatchingJobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobsServer).RetryMatchingJobs(ctx, req.(*RetryMatchingJobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Jobs_CompareJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CompareJobRequest)
 	if err := dec(in); err != nil {
@@ -556,6 +592,10 @@ var Jobs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RetryJob",
 			Handler:    _Jobs_RetryJob_Handler,
+		},
+		{
+			MethodName: "RetryMatchingJobs",
+			Handler:    _Jobs_RetryMatchingJobs_Handler,
 		},
 		{
 			MethodName: "CompareJob",

@@ -134,6 +134,17 @@ def test_retry_repeats_a_dead_letter_and_releases_a_held_step(eager):
         assert step.outcome is not None
 
 
+def test_retry_jobs_selects_captured_jobs_by_state_and_task():
+    with capture(app, raise_errors=False) as jobs:
+        square.batch([-1, -2, 3])
+        jobs.run()
+        assert (app.client.retry_jobs(state="retrying"), app.client.retry_jobs(state="failed", type="total")) == (0, 0)
+        assert app.client.retry_jobs(state="failed", type="square") == 2
+        assert [outcome.state for outcome in jobs.run()] == ["failed", "failed"]
+        with pytest.raises(InvalidRequest, match="the state must be"):
+            app.client.retry_jobs(state="succeeded")
+
+
 def test_a_batch_is_cancelled_with_its_final_step():
     with capture(app) as jobs:
         batch = square.batch([1, 2], then=total.prepare())

@@ -61,3 +61,18 @@ def test_a_producer_of_0_7_is_told_from_an_unknown_job():
                 call()
         with pytest.raises(NotFound):
             client.job("a").retry()
+
+
+def test_retry_jobs_adds_up_the_pages_and_then_reports_foreign_jobs():
+    def pages(forbidden):
+        answers = {"retried": 2, "forbidden": forbidden, "next": 4}, {"retried": 1, "forbidden": 0}
+        return [(200, {}, json.dumps(page)) for page in answers]
+
+    with intake(*pages(0), *pages(5), (404, {}, "")) as server:
+        client = Client("f", url=server.url)
+        assert client.retry_jobs(state="retrying", type="a&b") == 3
+        assert server.paths[-1] == "/v1/flows/f/retries?state=retrying&type=a%26b&after=4"
+        with pytest.raises(AccessDenied, match="retried 3 of the jobs, but not 5 of other accounts"):
+            asyncio.run(AsyncClient("f", url=server.url).retry_jobs(state="failed"))
+        with pytest.raises(InvalidRequest, match="update the flow's producer"):
+            client.retry_jobs(state="failed")

@@ -40,7 +40,7 @@ import {
 } from "./flow.js";
 import { DEFAULT_TYPE } from "./job.js";
 import { addTrace } from "./libraries.js";
-import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
+import { countJobs, type JobCounts, type JobFilter, listJobs, type RetryFilter, retryJobs } from "./listing.js";
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import {
@@ -409,6 +409,12 @@ export class Client<Payload = unknown, Result = unknown> {
   jobs(filter: JobFilter = {}): AsyncGenerator<JobStatus, void> {
     checkOptions("jobs", filter, ["state", "type", "key", "since", "signal"]);
     return listJobs(this.#flow, filter);
+  }
+
+  /** Ends the back-off of the matching "retrying" jobs, or redrives the "failed" ones. It returns how many. */
+  async retryJobs(filter: RetryFilter): Promise<number> {
+    checkOptions("retryJobs", filter, ["state", "type", "key", "since", "signal"]);
+    return retryJobs(this.#flow, filter);
   }
 
   /** Says that no more jobs follow, so that the batch completes when its jobs have ended. It can be empty. */

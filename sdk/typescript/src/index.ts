@@ -26,7 +26,7 @@ export {
 } from "./errors.js";
 export type { CallOptions, JobOptions, SubmitOptions, WaitOptions } from "./flow.js";
 export type { Failure, Job } from "./job.js";
-export type { JobCounts, JobFilter } from "./listing.js";
+export type { JobCounts, JobFilter, RetryFilter } from "./listing.js";
 export type { MapOptions, Results } from "./map.js";
 export type { Transaction } from "./outbox.js";
 export type { JobStatus } from "./status.js";

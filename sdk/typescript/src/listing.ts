@@ -1,4 +1,4 @@
-// Counts and lists the jobs of a flow.
+// Counts, lists and retries the jobs of a flow.
 
 import { AccessDenied, needingRelease, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
@@ -24,6 +24,17 @@ export interface JobFilter extends CallOptions {
   since?: Date | number;
 }
 
+/** Selects the jobs that retryJobs tries again. */
+export interface RetryFilter extends JobFilter {
+  state: "retrying" | "failed" | "dead-lettered";
+}
+
+interface RetriedPage {
+  retried: number;
+  forbidden: number;
+  next?: number;
+}
+
 export async function countJobs(flow: Flow, type?: string, signal?: AbortSignal): Promise<JobCounts> {
   if (type !== undefined) {
     const path = `counts?type=${encodeURIComponent(type)}`;
@@ -35,7 +46,37 @@ export async function countJobs(flow: Flow, type?: string, signal?: AbortSignal)
 }
 
 export async function* listJobs(flow: Flow, filter: JobFilter): AsyncGenerator<JobStatus, void> {
-  const { state, type, key, since, signal } = filter;
+  const query = queryOf(filter);
+  query.set("limit", String(PAGE_JOBS));
+  // An empty page can have a successor.
+  for (let after: number | undefined = 0; after !== undefined;) {
+    query.set("after", String(after));
+    const page = (await browse(flow, `jobs?${query.toString()}`, filter.signal)) as { items: unknown[]; next?: number };
+    yield* page.items.map(statusOf);
+    after = page.next;
+  }
+}
+
+export async function retryJobs(flow: Flow, filter: RetryFilter): Promise<number> {
+  const query = queryOf(filter);
+  let retried = 0;
+  let forbidden = 0;
+  for (let after: number | undefined = 0; after !== undefined;) {
+    query.set("after", String(after));
+    const answer = browse(flow, `retries?${query.toString()}`, filter.signal, "POST");
+    const page = (await needingRelease("retrying jobs", answer)) as RetriedPage;
+    retried += page.retried;
+    forbidden += page.forbidden;
+    after = page.next;
+  }
+  if (forbidden > 0) {
+    const done = `retried ${retried} of the jobs, but not ${forbidden} of other accounts, which need the verb update`;
+    throw new AccessDenied(`${done}; an admin can use \`workpulling jobs retry\``, { problem: "forbidden" });
+  }
+  return retried;
+}
+
+function queryOf({ state, type, key, since }: JobFilter): URLSearchParams {
   const start = typeof since === "number" ? new Date(Date.now() - 1000 * since) : since;
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries<string | null | undefined>({
@@ -46,19 +87,12 @@ export async function* listJobs(flow: Flow, filter: JobFilter): AsyncGenerator<J
   })) {
     if (value !== undefined && value !== null) query.set(name, value);
   }
-  query.set("limit", String(PAGE_JOBS));
-  // An empty page can have a successor.
-  for (let after: number | undefined = 0; after !== undefined;) {
-    query.set("after", String(after));
-    const page = (await browse(flow, `jobs?${query.toString()}`, signal)) as { items: unknown[]; next?: number };
-    yield* page.items.map(statusOf);
-    after = page.next;
-  }
+  return query;
 }
 
-async function browse(flow: Flow, path: string, signal?: AbortSignal): Promise<unknown> {
+async function browse(flow: Flow, path: string, signal?: AbortSignal, method = "GET"): Promise<unknown> {
   try {
-    return jsonOf(await flow.send({ method: "GET", path }, { signal }));
+    return jsonOf(await flow.send({ method, path }, { signal }));
   } catch (error) {
     if (error instanceof AccessDenied && error.problem === "forbidden") {
       const advice = `run \`workpulling connect ${flow.name}\` for this app, or set jobsMaySubmit in its pool`;

@@ -120,6 +120,15 @@ function retry(job: StoredJob): Response {
   return json(job.status);
 }
 
+function retryEach(jobs: StoredJob[], state: string): Response {
+  if (!["retrying", "failed", "dead-lettered"].includes(state)) {
+    return problem(400, "invalid", 'the state must be "retrying" or "failed"');
+  }
+  const idle = jobs.filter((job) => !job.cancelAttempt);
+  idle.forEach(retry);
+  return json({ retried: idle.length, forbidden: 0 });
+}
+
 function resultOf({ id, status: { state, reason }, result }: StoredJob): Response {
   if (!result) return problem(409, state, [`the job ${id} is ${state}`, reason].filter(Boolean).join(": "));
   return result.error
@@ -149,6 +158,7 @@ export class MemoryIntake {
     this.#releaseFinalSteps();
     if (resource === "status") return json({ counts: this.#counts(query) });
     if (resource === "counts") return json(this.#counts(query));
+    if (resource === "retries") return retryEach(this.#matching(query), query.get("state") ?? "");
     if (name === undefined) return request.method === "POST" ? this.#submit(request) : this.#list(query);
     if (resource === "batches") return this.#onBatch(batchId(name), action, query);
 
@@ -353,9 +363,10 @@ export class MemoryIntake {
     const matches = (name: string, ...values: unknown[]): boolean =>
       !query.has(name) || values.includes(query.get(name));
     const since = new Date(query.get("since") ?? 0);
-    return [...this.#jobs.values()].filter(({ type, status: { state, phase, key, storedAt, endedAt } }) => {
+    return [...this.#jobs.values()].filter(({ type, status: { state, phase, attempts, key, storedAt, endedAt } }) => {
       const recent = [storedAt, endedAt].some((time) => time && time >= since);
-      const hasState = matches("state", state, phase, ALIAS_OF_STATE[state]);
+      const isRetrying = state === "stored" && attempts > 0;
+      const hasState = matches("state", state, phase, isRetrying ? "retrying" : ALIAS_OF_STATE[state]);
       return recent && hasState && matches("type", type) && matches("key", key);
     });
   }

@@ -390,6 +390,17 @@ for (const eager of [false, true]) {
   });
 }
 
+test("retryJobs selects captured jobs by state and task", async () => {
+  const { app, square } = album();
+  using jobs = capture(app, { throwErrors: false });
+  await square.batch([-1, -2, 3]);
+  await jobs.run();
+  assert.equal(await app.client.retryJobs({ state: "retrying" }), 0);
+  assert.equal(await app.client.retryJobs({ state: "failed", type: "total" }), 0);
+  assert.equal(await app.client.retryJobs({ state: "failed", type: "square" }), 2);
+  assert.equal((await jobs.run()).length, 2);
+});
+
 test("a captured batch is cancelled with its final step", async () => {
   const { app, square, total } = album();
   using jobs = capture(app);

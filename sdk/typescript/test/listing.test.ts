@@ -51,3 +51,19 @@ test("a producer of 0.7 is told from an unknown job", async (t) => {
   await assert.rejects(client.job("a").retry(), old);
   await assert.rejects(client.job("a").retry(), { name: "NotFound" });
 });
+
+test("retryJobs adds up the pages, and then reports foreign jobs", async (t) => {
+  const pages = (forbidden: number): Answer[] => [
+    [200, {}, JSON.stringify({ retried: 2, forbidden, next: 4 })],
+    [200, {}, JSON.stringify({ retried: 1, forbidden: 0 })],
+  ];
+  const { url, requests } = await intake(t, [...pages(0), ...pages(5), [404]]);
+  const client = new Client("f", { url });
+  assert.equal(await client.retryJobs({ state: "retrying", type: "a&b" }), 3);
+  assert.equal(requests[1]?.path, "/v1/flows/f/retries?state=retrying&type=a%26b&after=4");
+  await assert.rejects(client.retryJobs({ state: "failed" }), {
+    name: "AccessDenied",
+    message: /retried 3 of the jobs, but not 5 of other accounts/,
+  });
+  await assert.rejects(client.retryJobs({ state: "failed" }), { message: /update the flow's producer/ });
+});

@@ -136,11 +136,7 @@ func (c goClient) answer(ctx context.Context, request string, args []string) any
 	case "input":
 		return len(checked(c.client.ReadJob(ctx, args[0])).Payload)
 	case "retry":
-		jobs := checked(listJobs(ctx, c.client, workpulling.JobFilter{Type: args[0], State: "retrying"}))
-		for _, job := range jobs {
-			check(c.client.Retry(ctx, job.ID, ""))
-		}
-		return len(jobs)
+		return checked(c.client.RetryJobs(ctx, workpulling.JobFilter{Type: args[0], State: "retrying"}, ""))
 	}
 	return ""
 }

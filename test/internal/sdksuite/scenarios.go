@@ -2,6 +2,7 @@ package sdksuite
 
 import (
 	"bytes"
+	"crypto/rand"
 	"slices"
 	"strings"
 	"sync"
@@ -87,6 +88,23 @@ var Scenarios = []Scenario{
 		s.Expect(s.call("main", "cancel", waiting)).To(BeTrue())
 		s.Expect(s.call("main", "retry", waiting)).To(BeFalse())
 		s.Expect(s.call("main", "retry", "unknown")).To(isError("NotFound", ""))
+	}},
+	{Name: "retryJobs runs the matching dead letters again", Run: func(s Session) {
+		rejected := object{"do": "reject", "message": "no address"}
+		key := rand.Text()
+		matching := []string{s.submit("main", rejected, object{"key": key}), s.submit("main", rejected, object{"key": key})}
+		other := s.submit("main", rejected)
+		expectTries := func(tries int, ids ...string) {
+			for _, id := range ids {
+				s.Expect(s.call("main", "wait", id)).To(has(object{"state": "dead-lettered", "details": has(object{"history": HaveLen(tries)})}))
+			}
+		}
+		expectTries(1, matching[0], matching[1], other)
+		s.Expect(s.call("main", "retryJobs", nil, object{"state": "retrying", "key": key})).To(BeEquivalentTo(0))
+		s.Expect(s.call("main", "retryJobs", nil, object{"state": "failed", "key": key})).To(BeEquivalentTo(2))
+		expectTries(2, matching...)
+		expectTries(1, other)
+		s.Expect(s.call("main", "retryJobs", nil, object{"state": "scheduled"})).To(isError("InvalidRequest", "the state must be"))
 	}},
 	{Name: "a timeout leaves the job running, and another process gets its result", Run: func(s Session) {
 		id := s.working(hold("timeout"))

@@ -9,7 +9,7 @@ from ._codec import Result
 from ._connection import AsyncConnection, Connection, Location, Steps, checked_name
 from ._errors import InvalidRequest
 from ._fan_out import BatchCounts, count_members
-from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
+from ._listing import JobCounts, JobFilter, RetryFilter, RetryState, count_jobs, job_page, query_of, retry_jobs
 from ._map import END, BatchRun
 from ._operations import Flow, JobOptions, JobStatus, close_request, decode_outcome, outcome_of
 from ._outbox import Outbox, Row
@@ -170,6 +170,10 @@ class Client:
         while after is not None:
             jobs, after = self._connection.run(job_page(self._flow, query, after))
             yield from jobs
+
+    def retry_jobs(self, *, state: RetryState, **filter: Unpack[RetryFilter]) -> int:
+        """Ends the back-off of the matching "retrying" jobs, or redrives the "failed" ones. It returns how many."""
+        return self._connection.run(retry_jobs(self._flow, query_of({"state": state, **filter})))
 
     def close(self) -> None:
         self._connection.close()
@@ -373,6 +377,9 @@ class AsyncClient:
             jobs, after = await self._connection.run(job_page(self._flow, query, after))
             for job in jobs:
                 yield job
+
+    async def retry_jobs(self, *, state: RetryState, **filter: Unpack[RetryFilter]) -> int:
+        return await self._connection.run(retry_jobs(self._flow, query_of({"state": state, **filter})))
 
     async def close(self) -> None:
         await self._connection.close()

@@ -1,4 +1,4 @@
-"""Counts and lists the jobs of a flow."""
+"""Counts, lists and retries the jobs of a flow."""
 
 import dataclasses
 import datetime
@@ -22,13 +22,21 @@ class JobCounts:
     dead_letters: int
 
 
-class JobFilter(TypedDict, total=False):
+class RetryFilter(TypedDict, total=False):
     """Selects the jobs that match all members. since is a time, or how long ago, in seconds or as a timedelta."""
 
-    state: State | Phase | Literal["retrying", "succeeded", "failed"] | None
     type: str | None
     key: str | None
     since: float | datetime.timedelta | datetime.datetime | None
+
+
+class JobFilter(RetryFilter, total=False):
+    """Selects jobs like RetryFilter, and by any state or phase."""
+
+    state: State | Phase | Literal["retrying", "succeeded", "failed"] | None
+
+
+RetryState = Literal["retrying", "failed", "dead-lettered"]
 
 
 def query_of(filter: JobFilter) -> dict[str, str]:
@@ -62,9 +70,27 @@ def job_page(flow: Flow, query: dict[str, str], after: int) -> Steps[tuple[list[
     return [JobStatus._of(job) for job in page["items"]], page.get("next")
 
 
-def _browse(flow: Flow, path: str) -> Steps[Response]:
+def retry_jobs(flow: Flow, query: dict[str, str]) -> Steps[int]:
+    retried = forbidden = 0
+    after: int | None = 0
+    while after is not None:
+        with needing_release("retrying jobs"):
+            page = (yield from _browse(flow, "retries?" + urlencode(query | {"after": after}), "POST")).json()
+        retried += page["retried"]
+        forbidden += page["forbidden"]
+        after = page.get("next")
+    if forbidden:
+        raise AccessDenied(
+            f"retried {retried} of the jobs, but not {forbidden} of other accounts, which need the verb update; "
+            "an admin can use `workpulling jobs retry`",
+            problem="forbidden",
+        )
+    return retried
+
+
+def _browse(flow: Flow, path: str, method: str = "GET") -> Steps[Response]:
     try:
-        return (yield from flow.send(Request("GET", path)))
+        return (yield from flow.send(Request(method, path)))
     except AccessDenied as error:
         if error.problem != "forbidden":
             raise

@@ -137,6 +137,8 @@ class MemoryIntake:
                     return _cancel(self._jobs[id])
                 case "POST", "jobs", id, "retry" if id in self._jobs:
                     return _retry(self._jobs[id])
+                case "POST", "retries":
+                    return _retry_each([job for job in self._jobs.values() if _matches(job, query)], query.get("state"))
                 case "POST", "batches", name, "close":
                     self._close(name)
                     return self._batch(name)
@@ -282,7 +284,8 @@ def _batch_id(name: str) -> str:
 
 
 def _matches(job: StoredJob, query: Mapping[str, str]) -> bool:
-    states = (job.state, job.phase, _ALIAS_OF_STATE.get(job.state))
+    is_retrying = job.state == "stored" and job.failures > 0
+    states = (job.state, job.phase, "retrying" if is_retrying else _ALIAS_OF_STATE.get(job.state))
     accepted = {"state": states, "type": (job.type,), "key": (job.status()["key"],)}
     return all(query[name] in values for name, values in accepted.items() if name in query)
 
@@ -308,6 +311,15 @@ def _retry(job: StoredJob) -> Response:
         job.starts_later = False
         job.is_retried = True
     return _ok({})
+
+
+def _retry_each(jobs: list[StoredJob], state: str | None) -> Response:
+    if state not in ("retrying", "failed", "dead-lettered"):
+        return _problem(400, "invalid", 'the state must be "retrying" or "failed"')
+    idle = [job for job in jobs if not job.running]
+    for job in idle:
+        _retry(job)
+    return _ok({"retried": len(idle), "forbidden": 0})
 
 
 def _result(job: StoredJob) -> Response:
