@@ -173,7 +173,7 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 	}
 	ctx, cancel := jq.queue.WithTimeout(ctx)
 	defer cancel()
-	infos, next, err := jq.queue.ScanJobs(ctx, queue.JobScan{Status: q.State, Key: q.Key, After: q.After, Limit: q.Limit})
+	infos, next, err := jq.queue.ScanJobs(ctx, queue.JobScan{Status: q.State, Key: q.Key, Type: q.Type, After: q.After, Limit: q.Limit})
 	if err != nil {
 		return JobPage{}, queueError("listing jobs", err)
 	}
@@ -264,7 +264,7 @@ func (q JobQuery) matchesKeyAndID(info queue.JobInfo) bool {
 // before its deduplication window starts, but not every queue says when that was.
 func (q JobQuery) excludes(info queue.JobInfo) bool {
 	old := !info.Since.IsZero() && info.Since.Before(q.Since) && info.StoredAt.Before(q.Since)
-	return old || !q.matchesKeyAndID(info) || !cloudevents.Selects(q.Type, info.Type)
+	return old || !q.matchesKeyAndID(info)
 }
 
 // Matches reports whether a job fits the query's Key, IDPrefix, Type and Since.

@@ -112,6 +112,8 @@ type JobDetails struct {
 type JobScan struct {
 	// Status is one of the Status constants, and Key one key. Empty means any.
 	Status, Key string
+	// Type is a Row.Type. "dev.workpulling.job" also selects the jobs without one, and empty means any.
+	Type string
 	// After is the sequence to continue after.
 	After int64
 	// Limit is the most jobs to return, at least 1.

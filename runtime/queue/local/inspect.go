@@ -76,13 +76,17 @@ func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobIn
 	if scan.Status != "" {
 		buckets = []bucket{bucketOf(ledger.StatusOf(scan.Status))}
 	}
+	maxChanged := queue.MaxScan
+	if scan.Key == "" && scan.Type == "" { // one page needs no more, and each is a copy
+		maxChanged = min(maxChanged, max(scan.Limit, 0)+1)
+	}
 	var next int64
 	jobs, err := readView(ctx, q, func(v *view) (jobs []queue.JobInfo, err error) {
-		changed := v.selectRows(queue.MaxScan, func(r *row) bool {
+		changed := v.selectRows(maxChanged, func(r *row) bool {
 			return r.StoreSeq > scan.After && (!r.fresh || slices.Contains(buckets, bucketOf(r.Status)))
 		})
 		horizon := int64(math.MaxInt64) // beyond it, changed is incomplete
-		if len(changed) == queue.MaxScan {
+		if len(changed) == maxChanged {
 			horizon = changed[len(changed)-1].StoreSeq
 			next = horizon
 		}

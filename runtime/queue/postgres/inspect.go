@@ -61,8 +61,8 @@ func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo
 	return jobs, nil
 }
 
-// ScanJobs implements queue.FeatureQueue. The server filters, and also sends the last job that it may
-// examine, which says where to continue.
+// ScanJobs implements queue.FeatureQueue. The server filters by status and key, and also sends the last job
+// that it may examine, which says where to continue.
 func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queue.JobInfo, next int64, _ error) {
 	status := ledger.StatusOf(scan.Status)
 	if status == 0 && scan.Status != "" {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -107,7 +108,10 @@ func (w *walk) inspectAll(rt *rapid.T) {
 }
 
 func (w *walk) checkDetails(rt *rapid.T) {
-	scan := queue.JobScan{Status: pick(rt, "status", walkStatuses...), Key: pick(rt, "key", walkKeys...), Limit: pick(rt, "limit", 1, 3, 20)}
+	scan := queue.JobScan{
+		Status: pick(rt, "status", walkStatuses...), Key: pick(rt, "key", walkKeys...),
+		Type: pick(rt, "type", "", "", "mail", cloudevents.DefaultType), Limit: pick(rt, "limit", 1, 3, 20),
+	}
 	var matching []int64
 	for _, id := range slices.Sorted(maps.Keys(w.model.jobs)) {
 		j, got := w.model.jobs[id], w.inspect(id)
@@ -122,7 +126,9 @@ func (w *walk) checkDetails(rt *rapid.T) {
 			[]any{j.status, j.accepted, j.schedule, j.cancelRequested, j.submitter, j.history, len(j.checkpoint), j.jobType})
 	}
 	for _, j := range w.model.all() {
-		if (scan.Status == "" || scan.Status == j.status) && (scan.Key == "" || scan.Key == j.schedule.Key) {
+		hasStatus := scan.Status == "" || scan.Status == j.status
+		hasKey := scan.Key == "" || scan.Key == j.schedule.Key
+		if hasStatus && hasKey && cloudevents.Selects(scan.Type, j.jobType) {
 			matching = append(matching, j.seq)
 		}
 	}

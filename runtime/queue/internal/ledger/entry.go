@@ -3,6 +3,7 @@ package ledger
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -103,10 +104,12 @@ func (e Entry) Info() queue.JobInfo {
 	}
 }
 
-// Matches reports whether the entry has the status and the key that a scan asks for.
+// Matches reports whether the entry has the status, the key and the type that a scan asks for.
 func (e *Entry) Matches(scan queue.JobScan) bool {
-	return (scan.Status == "" || scan.Status == e.Status.String()) &&
-		(scan.Key == "" || e.Details != nil && scan.Key == e.Details.Schedule.Key)
+	details := e.Details.Value()
+	hasStatus := scan.Status == "" || scan.Status == e.Status.String()
+	hasKey := scan.Key == "" || scan.Key == details.Schedule.Key
+	return hasStatus && hasKey && cloudevents.Selects(scan.Type, details.Type)
 }
 
 // DeadKey returns the entry's element of queue.State.DeadKeys, if it has one.
