@@ -91,11 +91,11 @@ func Excerpt(data []byte) string {
 	if compact, err := jsontext.AppendFormat(nil, data, lenient...); err == nil {
 		data = compact
 	}
-	start := []rune(string(data[:min(len(data), (maxExcerpt+1)*utf8.UTFMax)]))
-	if len(start) > maxExcerpt {
-		return string(start[:maxExcerpt]) + "…"
+	start := fmt.Sprintf("%.*s", maxExcerpt, data)
+	if len(start) < len(data) {
+		return start + "…"
 	}
-	return string(start)
+	return start
 }
 
 // IsText is false for data that can hold a text in a form that Matches does not see, such as an archive.

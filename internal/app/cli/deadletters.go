@@ -85,13 +85,12 @@ func listDeadLettersCommand(target *targetFlags) *cobra.Command {
 			return err
 		}
 		if *each || cmd.Flags().Changed("limit") || cmd.Flags().Changed("after") {
-			page, err := collect(cmd.Context(), pages, filter, flow.DeadLetters)
+			sequenceOf := func(letter client.DeadLetter) int64 { return letter.Sequence }
+			page, texts, err := collectWithArguments(cmd.Context(), flow, out, pages, filter, flow.DeadLetters, sequenceOf)
 			if err != nil {
 				return err
 			}
-			return printPage(cmd, out, page, "dead letters", func(letters []client.DeadLetter) table {
-				return listDeadLetters(letters, argumentsOf(cmd, flow, letters, func(letter client.DeadLetter) int64 { return letter.Sequence }))
-			})
+			return printPage(cmd, out, page, "dead letters", func(letters []client.DeadLetter) table { return listDeadLetters(letters, texts) })
 		}
 		groups, err := findGroups(cmd.Context(), flow, []client.DeadLetterFilter{filter})
 		if err != nil {

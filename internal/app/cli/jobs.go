@@ -115,12 +115,11 @@ the newest first. It needs the right to read payloads. With that right, a table 
 		if *contains != "" {
 			return searchJobs(cmd, flow, *contains, filter, pages, out)
 		}
-		page, err := collect(cmd.Context(), pages, filter, flow.Jobs)
+		page, texts, err := collectWithArguments(cmd.Context(), flow, out, pages, filter, flow.Jobs, func(job client.Job) int64 { return job.Sequence })
 		if err != nil {
 			return err
 		}
 		err = printPage(cmd, out, page, "jobs", func(jobs []client.Job) table {
-			texts := argumentsOf(cmd, flow, jobs, func(job client.Job) int64 { return job.Sequence })
 			for i := range jobs {
 				jobs[i].Arguments = texts[jobs[i].Sequence]
 			}

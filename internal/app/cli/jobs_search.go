@@ -67,14 +67,3 @@ func collectMatches(cmd *cobra.Command, flow *client.Flow, text string, filter c
 func searchProgress(found client.SearchPage) string {
 	return fmt.Sprintf("Found %d in %s", len(found.Items), plural(found.Searched, "job")) + unlessZero(", back to %s ago", age(found.Reached))
 }
-
-// argumentsOf returns the start of the arguments for the rows of a table. The list is useful without
-// them, so an error only leaves them out.
-func argumentsOf[T any](cmd *cobra.Command, flow *client.Flow, rows []T, sequenceOf func(T) int64) map[int64]string {
-	sequences := make([]int64, len(rows))
-	for i, row := range rows {
-		sequences[i] = sequenceOf(row)
-	}
-	texts, _ := flow.Arguments(cmd.Context(), sequences)
-	return texts
-}
