@@ -66,7 +66,7 @@ func (m *Matcher) fold(data []byte) []byte {
 	m.folded = append(m.folded[:0], data...)
 	for i, b := range data { // most data is ASCII, which this folds five times as fast
 		if b >= utf8.RuneSelf {
-			return foldUnicode(data)
+			return m.foldUnicode(data)
 		}
 		if 'A' <= b && b <= 'Z' {
 			m.folded[i] += 'a' - 'A'
@@ -77,9 +77,22 @@ func (m *Matcher) fold(data []byte) []byte {
 
 // foldUnicode goes through upper case, which joins letters with two lower forms, such as σ and ς. It does
 // without x/text/cases, whose tables would take the sidecar's image past its limit.
-func foldUnicode(data []byte) []byte {
-	folded := bytes.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, norm.NFC.Bytes(data))
-	return bytes.ReplaceAll(folded, []byte("ß"), []byte("ss")) // its upper case is SS
+func (m *Matcher) foldUnicode(data []byte) []byte {
+	m.folded = m.folded[:0]
+	for _, r := range string(norm.NFC.Bytes(data)) {
+		switch {
+		case 'A' <= r && r <= 'Z':
+			r += 'a' - 'A'
+		case r >= utf8.RuneSelf:
+			r = unicode.ToLower(unicode.ToUpper(r))
+		}
+		if r == 'ß' { // its upper case is SS
+			m.folded = append(m.folded, "ss"...)
+		} else {
+			m.folded = utf8.AppendRune(m.folded, r)
+		}
+	}
+	return m.folded
 }
 
 // Excerpt returns the start of data, or "" unless it is text. JSON loses its spaces and needless escapes.

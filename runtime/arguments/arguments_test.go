@@ -105,7 +105,7 @@ func FuzzMatches(f *testing.F) {
 }
 
 func BenchmarkMatches(b *testing.B) {
-	for name, greeting := range map[string]string{"ASCII": "Hello", "escaped": `Gr\u00fc\u00dfe`} {
+	for name, greeting := range map[string]string{"ASCII": "Hello", "escaped": `Gr\u00fc\u00dfe`, "UTF-8": "Grüße"} {
 		b.Run(name, func(b *testing.B) {
 			m, _ := arguments.NewMatcher("nobody@example.com")
 			data := []byte(`{"to": "Ana@example.com", "subject": "` + greeting + `", "body": "` + strings.Repeat("Your order has shipped. ", 8) + `"}`)
