@@ -41,6 +41,7 @@ func JobPath(q *Queue) map[string]Statement {
 		"history":          {sql.addAttempts, []any{q.flow, seqs[:2], ids, attemptKeyBytes, 10}},
 		"inspect":          {sql.inspect, []any{q.flow, ids[0]}},
 		"describe":         {sql.describe, []any{q.flow, seqs}},
+		"scan inputs":      {sql.scanInputs, []any{q.flow, int64(4), 3}},
 		"scan ids":         {sql.scanIDs, []any{q.flow, int64(0), int16(0), []byte{}, 3, 50_000}},
 		"scan jobs":        {sql.scanJobs, []any{q.flow, int64(0), int16(1), []byte{}, 3, 50_000}},
 		"scan dead":        {sql.scanDead, []any{q.flow, int64(0), int16(2), []byte{}, 3, 50_000}},

@@ -35,6 +35,9 @@ const outcomeColumns = `unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::byt
 // byKey is bySeqOf for the table metadata.
 const byKey = `flow = $1 AND key BETWEEN u.key AND u.key ORDER BY key OFFSET 0`
 
+// inPage selects the rows of one call of ScanInputs.
+const inPage = `flow = $1 AND seq >= (SELECT lowest FROM page) AND seq < $2`
+
 // scanRows examines at most $6 rows above the sequence $2. It returns at most $5 of those that have
 // the status $3 and whose details begin with $4, where the last examined row always counts.
 const scanRows = `SELECT e.*, ` + isAccepted + `, u.last FROM (
@@ -66,11 +69,12 @@ func featureStatementsOf(in func(string) string) featureStatements {
 			CROSS JOIN LATERAL ` + currentEntry),
 		describe: in(`SELECT e.*, ` + isAccepted + ` FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL ` + currentEntry),
 		// Every job has a tombstone, so those choose the range. An unsettled job's own row replaces it.
-		scanInputs: in(`WITH tombstones AS MATERIALIZED (
-				SELECT $ENTRY, history[1:1] FROM $S.ids WHERE flow = $1 AND seq < $2 ORDER BY flow DESC, seq DESC LIMIT $3),
+		scanInputs: in(`WITH page AS MATERIALIZED (
+				SELECT min(seq) AS lowest FROM (SELECT seq FROM $S.ids WHERE flow = $1 AND seq < $2 ORDER BY flow DESC, seq DESC LIMIT $3) AS newest),
 			unsettled AS MATERIALIZED (
-				SELECT $JOB, NULL::bytea[] FROM $S.jobs WHERE flow = $1 AND seq >= (SELECT min(seq) FROM tombstones) AND seq < $2 ORDER BY flow DESC, seq DESC)
-			SELECT * FROM unsettled UNION ALL SELECT * FROM tombstones WHERE seq NOT IN (SELECT seq FROM unsettled)`),
+				SELECT $JOB, NULL::bytea[] FROM $S.jobs WHERE ` + inPage + ` ORDER BY flow DESC, seq DESC)
+			SELECT * FROM unsettled UNION ALL (
+				SELECT $ENTRY, history[1:1] FROM $S.ids WHERE ` + inPage + ` AND seq NOT IN (SELECT seq FROM unsettled) ORDER BY flow DESC, seq DESC)`),
 		scanIDs:  scan(`$S.ids WHERE`),
 		scanJobs: scan(`$S.jobs WHERE`),
 		scanDead: scan(`$S.jobs WHERE status = 2 AND`),
