@@ -195,8 +195,8 @@ func (c jobClient) Retry(ctx context.Context, id, reason string) error {
 }
 
 // RetryJobs is Retry for all jobs that match a filter, whose State must be "retrying" or StateDeadLettered.
-// It returns how many it has retried, also with an error. If the caller may not retry the jobs of other
-// accounts, it retries its own and then returns ErrForbidden.
+// It returns how many it has retried, also with an error. If the caller may not retry the jobs of schedules
+// and other accounts, it retries its own and then returns ErrForbidden.
 func (c jobClient) RetryJobs(ctx context.Context, filter JobFilter, reason string) (retried int, err error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
@@ -212,8 +212,8 @@ func (c jobClient) RetryJobs(ctx context.Context, filter JobFilter, reason strin
 		filter.After = page.GetNext()
 	}
 	if forbidden > 0 {
-		return retried, fmt.Errorf("%w: retried %d of the jobs, but not %d of other accounts, which need the verb update; an admin can use `workpulling jobs retry`",
-			ErrForbidden, retried, forbidden)
+		return retried, fmt.Errorf("%w: retried %d of the jobs, but not %d from schedules or other accounts, which need the verb update; "+
+			"an admin can use `workpulling jobs retry`", ErrForbidden, retried, forbidden)
 	}
 	return retried, nil
 }

@@ -356,7 +356,7 @@ paths:
                 additionalProperties: false
                 properties:
                   retried: {type: integer, minimum: 0}
-                  forbidden: {type: integer, minimum: 0, description: 'The matches of other accounts, which the caller may not retry.'}
+                  forbidden: {type: integer, minimum: 0, description: 'The matches from schedules or other accounts, which the caller may not retry.'}
                   next: {$ref: '#/components/schemas/Next'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}

@@ -198,6 +198,6 @@ func TestGoRetriesEveryPageAndReportsForeignJobs(t *testing.T) {
 
 	retried, err := app.RetryJobs(ctx, workpulling.JobFilter{State: workpulling.StateDeadLettered, Limit: 1}, "")
 	w.Expect(retried).To(Equal(2))
-	w.Expect(err).To(And(MatchError(workpulling.ErrForbidden), MatchError(ContainSubstring("but not 1 of other accounts"))))
+	w.Expect(err).To(And(MatchError(workpulling.ErrForbidden), MatchError(ContainSubstring("but not 1 from schedules or other accounts"))))
 	w.awaits(map[string]string{"a": "confirmed 2", "b": "confirmed 2", "|alice|tenant": dead})
 }

@@ -72,7 +72,7 @@ def test_retry_jobs_adds_up_the_pages_and_then_reports_foreign_jobs():
         client = Client("f", url=server.url)
         assert client.retry_jobs(state="retrying", type="a&b") == 3
         assert server.paths[-1] == "/v1/flows/f/retries?state=retrying&type=a%26b&after=4"
-        with pytest.raises(AccessDenied, match="retried 3 of the jobs, but not 5 of other accounts"):
+        with pytest.raises(AccessDenied, match="retried 3 of the jobs, but not 5 from schedules or other"):
             asyncio.run(AsyncClient("f", url=server.url).retry_jobs(state="failed"))
         with pytest.raises(InvalidRequest, match="update the flow's producer"):
             client.retry_jobs(state="failed")

@@ -70,8 +70,9 @@ export async function retryJobs(flow: Flow, filter: RetryFilter): Promise<number
     after = page.next;
   }
   if (forbidden > 0) {
-    const done = `retried ${retried} of the jobs, but not ${forbidden} of other accounts, which need the verb update`;
-    throw new AccessDenied(`${done}; an admin can use \`workpulling jobs retry\``, { problem: "forbidden" });
+    const done = `retried ${retried} of the jobs, but not ${forbidden} from schedules or other accounts`;
+    const advice = "which need the verb update; an admin can use `workpulling jobs retry`";
+    throw new AccessDenied(`${done}, ${advice}`, { problem: "forbidden" });
   }
   return retried;
 }

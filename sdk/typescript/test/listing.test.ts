@@ -63,7 +63,7 @@ test("retryJobs adds up the pages, and then reports foreign jobs", async (t) => 
   assert.equal(requests[1]?.path, "/v1/flows/f/retries?state=retrying&type=a%26b&after=4");
   await assert.rejects(client.retryJobs({ state: "failed" }), {
     name: "AccessDenied",
-    message: /retried 3 of the jobs, but not 5 of other accounts/,
+    message: /retried 3 of the jobs, but not 5 from schedules or other accounts/,
   });
   await assert.rejects(client.retryJobs({ state: "failed" }), { message: /update the flow's producer/ });
 });

@@ -81,8 +81,8 @@ def retry_jobs(flow: Flow, query: dict[str, str]) -> Steps[int]:
         after = page.get("next")
     if forbidden:
         raise AccessDenied(
-            f"retried {retried} of the jobs, but not {forbidden} of other accounts, which need the verb update; "
-            "an admin can use `workpulling jobs retry`",
+            f"retried {retried} of the jobs, but not {forbidden} from schedules or other accounts, "
+            "which need the verb update; an admin can use `workpulling jobs retry`",
             problem="forbidden",
         )
     return retried
