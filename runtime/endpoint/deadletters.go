@@ -88,6 +88,10 @@ func (d *deadLetters) decide(ctx context.Context, ref queue.JobRef, doing string
 		}
 		var retry <-chan time.Time
 		if held {
+			// After another call's redrive, the Controller holds the job until it has run, which can take hours.
+			if job, err := d.queue.findJob(ctx, ref.MessageID); err == nil && job.Status == queue.StatusStored {
+				return queueError(doing, queue.ErrNotFound)
+			}
 			retry = d.loop.clock.After(retryInitial)
 		}
 		select {

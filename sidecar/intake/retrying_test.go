@@ -201,3 +201,17 @@ func TestGoRetriesEveryPageAndReportsForeignJobs(t *testing.T) {
 	w.Expect(err).To(And(MatchError(workpulling.ErrForbidden), MatchError(ContainSubstring("but not 1 from schedules or other accounts"))))
 	w.awaits(map[string]string{"a": "confirmed 2", "b": "confirmed 2", "|alice|tenant": dead})
 }
+
+func TestASecondDecisionDoesNotWaitForTheRedrivenJob(t *testing.T) {
+	w, ctx := newFailingWorld(t, nil), t.Context()
+	w.work(w.handle)
+	w.add(t, "Idempotency-Key:dead rd")
+	w.awaits(map[string]string{"dead": "dead-lettered 1"})
+	job := queue.JobRef{MessageID: "|admin|dead", StoreSeq: 1}
+	w.Expect(w.producer.Redrive(ctx, job, "")).To(Succeed())
+	w.awaits(map[string]string{"dead": "scheduled 2"})
+
+	w.Expect(w.producer.Redrive(ctx, job, "")).To(MatchError(endpoint.ErrNotFound))
+	w.Expect(w.producer.Drop(ctx, job, "")).To(MatchError(endpoint.ErrNotFound))
+	w.awaits(map[string]string{"dead": "scheduled 2"})
+}
