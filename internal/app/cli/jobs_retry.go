@@ -68,6 +68,8 @@ type bulkRetry struct {
 
 func (r bulkRetry) text(state string) string {
 	switch {
+	case r.Matched == 0 && state == jobjson.StateRetrying:
+		return "No retrying job matches. To redrive dead letters, use --state dead-lettered.\n"
 	case r.Matched == 0:
 		return fmt.Sprintf("No %s job matches.\n", state)
 	case state == queue.StatusDeadLettered && r.DryRun:
