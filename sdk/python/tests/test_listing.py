@@ -76,3 +76,13 @@ def test_retry_jobs_adds_up_the_pages_and_then_reports_foreign_jobs():
             asyncio.run(AsyncClient("f", url=server.url).retry_jobs(state="failed"))
         with pytest.raises(InvalidRequest, match="update the flow's producer"):
             client.retry_jobs(state="failed")
+
+
+@pytest.mark.parametrize("filter", [{"type": print}, {"since": NOON.timestamp()}, {"since": "1h"}])
+def test_a_filter_that_would_select_other_jobs_raises(filter):
+    with intake() as server:
+        client = Client("f", url=server.url)
+        with pytest.raises(TypeError, match="must be a"):
+            client.retry_jobs(state="failed", **filter)
+        with pytest.raises(TypeError, match="must be a"):
+            next(client.jobs(**filter))

@@ -1,9 +1,13 @@
 // Counts, lists and retries the jobs of a flow.
 
+import { inspect } from "node:util";
 import { AccessDenied, needingRelease, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
 import { PAGE_JOBS } from "./map.js";
 import { type JobStatus, statusOf } from "./status.js";
+
+// A larger number is a Unix time, which as an age would select every job.
+const MAX_AGE_SECONDS = 1_000_000_000;
 
 /** The unfinished jobs of a flow or a task by phase, and its dead letters. */
 export interface JobCounts {
@@ -78,17 +82,25 @@ export async function retryJobs(flow: Flow, filter: RetryFilter): Promise<number
 }
 
 function queryOf({ state, type, key, since }: JobFilter): URLSearchParams {
-  const start = typeof since === "number" ? new Date(Date.now() - 1000 * since) : since;
+  if (typeof (type ?? "") !== "string") throw new TypeError(`type must be a task's name, and not a ${typeof type}`);
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries<string | null | undefined>({
     state,
     type,
     key,
-    since: start?.toISOString(),
+    since: startOf(since)?.toISOString(),
   })) {
     if (value !== undefined && value !== null) query.set(name, value);
   }
   return query;
+}
+
+function startOf(since: unknown): Date | undefined {
+  if (since === undefined || since === null) return undefined;
+  if (since instanceof Date) return since;
+  const isAge = typeof since === "number" && since >= 0 && since <= MAX_AGE_SECONDS;
+  if (isAge) return new Date(Date.now() - 1000 * since);
+  throw new TypeError(`since must be a Date, or how many seconds ago, and not ${inspect(since)}`);
 }
 
 async function browse(flow: Flow, path: string, signal?: AbortSignal, method = "GET"): Promise<unknown> {

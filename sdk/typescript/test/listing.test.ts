@@ -67,3 +67,14 @@ test("retryJobs adds up the pages, and then reports foreign jobs", async (t) => 
   });
   await assert.rejects(client.retryJobs({ state: "failed" }), { message: /update the flow's producer/ });
 });
+
+test("a filter that would select other jobs throws", async (t) => {
+  const { url, requests } = await intake(t, []);
+  const client = new Client("f", { url });
+  const refusal = { name: "TypeError", message: /must be a/ };
+  for (const filter of [{ type: () => 0 }, { since: Date.now() / 1000 }, { since: "1h" }] as object[]) {
+    await assert.rejects(client.retryJobs({ state: "failed", ...filter }), refusal);
+    await assert.rejects(client.jobs(filter).next(), refusal);
+  }
+  assert.equal(requests.length, 0);
+});

@@ -10,6 +10,9 @@ from ._errors import AccessDenied, Unavailable, needing_release
 from ._http import Request, Response
 from ._operations import PAGE_JOBS, Flow, JobStatus, Phase, State, checked_text
 
+# A larger number is a Unix time, which as an age would select every job.
+_MAX_AGE_SECONDS = 1_000_000_000
+
 
 @dataclasses.dataclass(frozen=True)
 class JobCounts:
@@ -42,15 +45,24 @@ RetryState = Literal["retrying", "failed", "dead-lettered"]
 def query_of(filter: JobFilter) -> dict[str, str]:
     if unknown := filter.keys() - JobFilter.__annotations__.keys():
         raise TypeError(f"unknown option {min(unknown)}")
+    task: object = filter.get("type")
+    if not isinstance(task, str | None):
+        raise TypeError(f"type must be a task's name, and not {task!r}")
     query = {name: str(value) for name, value in filter.items() if value is not None}
-    since = filter.get("since")
-    if isinstance(since, int | float):
-        since = datetime.timedelta(seconds=since)
-    if isinstance(since, datetime.timedelta):
-        since = datetime.datetime.now(datetime.UTC) - since
-    if isinstance(since, datetime.datetime):
-        query["since"] = since.astimezone(datetime.UTC).isoformat()
+    if (since := filter.get("since")) is not None:
+        query["since"] = _start_of(since).astimezone(datetime.UTC).isoformat()
     return query
+
+
+def _start_of(since: object) -> datetime.datetime:
+    match since:
+        case datetime.datetime():
+            return since
+        case datetime.timedelta():
+            return datetime.datetime.now(datetime.UTC) - since
+        case int() | float() if 0 <= since <= _MAX_AGE_SECONDS:
+            return _start_of(datetime.timedelta(seconds=since))
+    raise TypeError(f"since must be a datetime, or how long ago as a timedelta or in seconds, and not {since!r}")
 
 
 def count_jobs(flow: Flow, type: str | None) -> Steps[JobCounts]:
