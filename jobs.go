@@ -380,7 +380,7 @@ type Output struct {
 
 // JobFilter selects one page of jobs. A zero field matches every job.
 type JobFilter struct {
-	// State is a state, a phase, or "retrying" for the unfinished jobs that have failed. "succeeded" means StateConfirmed.
+	// State is a state, a phase, or "retrying" for the unfinished jobs that have failed. "unfinished" means StateStored, and "succeeded" StateConfirmed.
 	State State
 	Key   string
 	// IDPrefix is the start of the ID.

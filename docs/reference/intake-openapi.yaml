@@ -1471,8 +1471,8 @@ components:
       description: >-
         `retrying` selects the unfinished jobs that have failed. A restarted producer forgets the failures that used no attempt.
         `held` selects the final steps that wait for a person. It applies to the flow's jobs, not to a batch's.
-        `succeeded` means `confirmed`.
-      schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {enum: [retrying, held, succeeded]}]}
+        `unfinished` means `stored`, `succeeded` means `confirmed`, and `failed` means `dead-lettered`.
+      schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {enum: [retrying, held, unfinished, succeeded, failed]}]}
     KeyFilter:
       name: key
       in: query

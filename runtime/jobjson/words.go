@@ -22,6 +22,8 @@ func Word(value string) string {
 // CanonicalState returns the API's name of a state that a caller gave.
 func CanonicalState(state string) string {
 	switch state {
+	case "unfinished":
+		return "stored"
 	case "succeeded":
 		return "confirmed"
 	case "failed":

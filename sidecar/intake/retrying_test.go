@@ -169,6 +169,7 @@ func TestTheAppRetriesItsOwnJobsByFilter(t *testing.T) {
 		{"tasks", "POST retries?state=retrying&typ=send", 400, "typ"},
 		{"tasks", "POST retries?state=retrying&type=send&limit=2", 200, `{"retried":1,"forbidden":1,"next":2}`},
 		{"tasks", "POST retries?state=retrying&type=send&after=2", 200, `{"retried":2,"forbidden":0}`},
+		{"tasks", "GET jobs?state=unfinished&id=reminder", 200, `"id":"reminder"`},
 		{"tasks", "POST retries?state=failed", 200, `{"retried":1,"forbidden":1}`},
 	}...)
 	w.awaits(map[string]string{

@@ -69,9 +69,7 @@ func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string)
 	must(cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)))
 	return func() error {
 		filter.State = jobjson.CanonicalState(filter.State)
-		if i := slices.Index(words, filter.State); i >= 0 {
-			filter.State = states[i]
-		} else if filter.State != "" && !slices.Contains(states, filter.State) {
+		if filter.State != "" && !slices.Contains(states, filter.State) {
 			return usagef("--state %s: choose one of %s", filter.State, known)
 		}
 		return refuseEmpty(cmd, "state", "key", "type", "id-prefix", "batch-id")

@@ -20,8 +20,8 @@ export interface JobCounts {
 
 /** Selects the jobs that match all members. */
 export interface JobFilter extends CallOptions {
-  /** "succeeded" means "confirmed", and "failed" means "dead-lettered". */
-  state?: JobStatus["state"] | JobStatus["phase"] | "retrying" | "succeeded" | "failed";
+  /** "unfinished" means "stored", "succeeded" means "confirmed", and "failed" means "dead-lettered". */
+  state?: JobStatus["state"] | JobStatus["phase"] | "unfinished" | "retrying" | "succeeded" | "failed";
   type?: string;
   key?: string;
   /** Selects the jobs that were stored or have ended since this time, or in the last so many seconds. */

@@ -77,7 +77,11 @@ function isRepeat(a: Submission, b: Submission): boolean {
   return sameOptions && a.type === b.type && a.contentType === b.contentType && a.body.equals(b.body);
 }
 
-const ALIAS_OF_STATE: Partial<Record<string, string>> = { confirmed: "succeeded", "dead-lettered": "failed" };
+const ALIAS_OF_STATE: Partial<Record<string, string>> = {
+  stored: "unfinished",
+  confirmed: "succeeded",
+  "dead-lettered": "failed",
+};
 
 /** Is undefined unless the job is unique. */
 function uniqueNameOf(job: Submission): string | undefined {
@@ -366,7 +370,7 @@ export class MemoryIntake {
     return [...this.#jobs.values()].filter(({ type, status: { state, phase, attempts, key, storedAt, endedAt } }) => {
       const recent = [storedAt, endedAt].some((time) => time && time >= since);
       const isRetrying = state === "stored" && attempts > 0;
-      const hasState = matches("state", state, phase, isRetrying ? "retrying" : ALIAS_OF_STATE[state]);
+      const hasState = matches("state", state, phase, ALIAS_OF_STATE[state], isRetrying && "retrying");
       return recent && hasState && matches("type", type) && matches("key", key);
     });
   }

@@ -36,7 +36,7 @@ class RetryFilter(TypedDict, total=False):
 class JobFilter(RetryFilter, total=False):
     """Selects jobs like RetryFilter, and by any state or phase."""
 
-    state: State | Phase | Literal["retrying", "succeeded", "failed"] | None
+    state: State | Phase | Literal["unfinished", "retrying", "succeeded", "failed"] | None
 
 
 RetryState = Literal["retrying", "failed", "dead-lettered"]

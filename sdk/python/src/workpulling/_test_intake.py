@@ -23,7 +23,7 @@ from ._submission import APP_OWNER, app_id
 _FAILURE_PREFIX = "||failure|"
 _sequences = itertools.count(1)
 _COUNT_OF_STATE = {"dead-lettered": "deadLettered"}
-_ALIAS_OF_STATE = {"confirmed": "succeeded", "dead-lettered": "failed"}
+_ALIAS_OF_STATE = {"stored": "unfinished", "confirmed": "succeeded", "dead-lettered": "failed"}
 
 
 @dataclasses.dataclass(eq=False)
@@ -285,7 +285,7 @@ def _batch_id(name: str) -> str:
 
 def _matches(job: StoredJob, query: Mapping[str, str]) -> bool:
     is_retrying = job.state == "stored" and job.failures > 0
-    states = (job.state, job.phase, "retrying" if is_retrying else _ALIAS_OF_STATE.get(job.state))
+    states = (job.state, job.phase, _ALIAS_OF_STATE.get(job.state), "retrying" if is_retrying else None)
     accepted = {"state": states, "type": (job.type,), "key": (job.status()["key"],)}
     return all(query[name] in values for name, values in accepted.items() if name in query)
 
