@@ -298,27 +298,27 @@ fan-out-growth: |
   | 50,000 | 29 | 42 | 5.9 | 0.2 |
   | 500,000 | 43 | 48 | 5.6 | 0.2 |
 features: |
-  `make bench-features` at commit fb147e9a5256: Intel(R) Xeon(R) Processor, 2 cores, load average 3.28.
+  `make bench-features` at commit d9e559b18365: Intel(R) Xeon(R) Processor, 2 cores, load average 2.78.
 
   | Milliseconds | Python | TypeScript | Go | CLI |
   |---|--:|--:|--:|--:|
-  | Fan-out of 1,000, with final step | 690/4400 | 400/1700 | 210/1100 |  |
-  | `map` of 1,000 | 550/5100 | 240/2000 |  | 220/1700 |
-  | 200 unique calls | 230/2200 | 230/1900 | 110/1300 |  |
-  | 200 transactions | 510/4800 | 470/3000 | 190/2000 |  |
-  | List 100 retrying jobs | 5/33 | 3.7/22 | 0.9/4.9 | 28/71 |
-  | Look up one | 0.67/0.73 | 0.84/0.54 | 0.19/0.25 | 29/27 |
-  | Read its input |  |  | 0.19/0.27 | 26/21 |
-  | Retry all | 140/1400 | 140/1200 | 82/1000 | 39/82 |
-  | List 100 dead letters | 3.5/22 | 2.6/24 | 0.68/5.3 | 30/76 |
-  | Submit 10,000 rate-limited jobs | 670/7100 | 490/5300 | 310/3400 | 310/3700 |
-  | Run 1,000 others beside them | 490/530 | 240/270 | 140/220 | 190/480 |
-  | Their batch's counts | 3.3/15 | 2.8/20 | 3.6/17 | 29/31 |
-  | `counts(type=…)` | 3/32 | 2.3/32 | 2.8/30 |  |
-  | List all jobs | 250/2400 | 160/1500 | 140/1700 | 370/4000 |
-  | List by type: 1,000 | 48/570 | 41/460 | 36/880 | 88/700 |
-  | List by state: 10,000 | 140/2400 | 84/1700 | 69/1400 | 300/3900 |
-  | `--contains` |  |  |  | 240/2000 |
+  | Fan-out of 1,000, with final step | 410/2900 | 200/1300 | 210/690 |  |
+  | `map` of 1,000 | 330/3400 | 170/1300 |  | 180/1300 |
+  | 200 unique calls | 150/1600 | 160/1200 | 130/870 |  |
+  | 200 transactions | 340/3100 | 300/2300 | 210/1200 |  |
+  | List 100 retrying jobs | 2.9/25 | 2.2/14 | 1.1/4.9 | 25/56 |
+  | Look up one | 0.29/0.47 | 0.3/0.46 | 0.23/0.2 | 20/20 |
+  | Read its input |  |  | 0.23/0.21 | 20/19 |
+  | Retry all | 4.4/31 | 3.9/26 | 3.4/25 | 24/68 |
+  | List 100 dead letters | 2.2/20 | 2.9/19 | 1/5.2 | 24/49 |
+  | Submit 10,000 rate-limited jobs | 460/5600 | 350/3600 | 310/2800 | 250/2400 |
+  | Run 1,000 others beside them | 440/550 | 230/110 | 250/240 | 160/240 |
+  | Their batch's counts | 2.2/12 | 2.5/13 | 3.5/12 | 22/21 |
+  | `counts(type=…)` | 2.1/25 | 2.6/25 | 3.1/24 |  |
+  | List all jobs | 160/1500 | 130/1100 | 110/960 | 250/2000 |
+  | List by type: 1,000 | 22/230 | 17/200 | 17/150 | 42/280 |
+  | List by state: 10,000 | 110/1500 | 100/1200 | 99/1100 | 170/2000 |
+  | `--contains` |  |  |  | 180/1500 |
 fuzzing: |
   `make fuzz TIME=30s` at commit 1df17ffe8fcb, 2 cores, load average 7.53.
 
@@ -527,12 +527,12 @@ sdk-submit: |
   | `submit(timeout=10)` | 0.24 ms | 0.56 ms |
   | `await submit()` | 0.32 ms | 0.63 ms |
 search: |
-  `go test -C test/console -tags browser -run '^$' -bench Search . -rounds 4 -window 6s` at commit 346cdc6d, on two cores of an AMD EPYC. PostgreSQL used `-dsn` and two rounds.
+  `go test -C test/console -tags browser -run '^$' -bench Search . -rounds 4 -window 6s` at commit d9e559b1, on two cores of an Intel Xeon. PostgreSQL used `-dsn`.
 
   | Queue | 100,000 jobs | A million jobs | A busy flow keeps this share of its rate |
   |---|--:|--:|--:|
-  | Local | 0.7 s | 6 s | 0.89 (0.77 to 1.11) |
-  | PostgreSQL | 1.9 s | 22 s | 0.90 and 1.19 |
+  | Local | 0.24 s | 2.5 s | 0.90 (0.81 to 0.99) |
+  | PostgreSQL | 0.54 s | 7.7 s | 0.91 (0.90 to 1.10) |
 seeds: |
   `make sweep SEEDS=20000` at commit 3b3025152a2d, 2 cores, load average 2.88.
 
