@@ -195,9 +195,9 @@ func (s Service) RedriveBatch(ctx context.Context, name string, after int64, rea
 		if err := s.Producer.Batches().BeginRedrive(ctx, b.ID()); err != nil {
 			return done, batchError(err)
 		}
-		letters := make([]jobjson.DeadLetter, len(members))
+		letters := make([]queue.JobRef, len(members))
 		for i, m := range members {
-			letters[i] = jobjson.DeadLetter{ID: m.MessageID, Sequence: m.StoreSeq}
+			letters[i] = m.JobRef
 		}
 		done, err = s.DecideMany(ctx, Redrive, letters, reason, timeout)
 		if last := slices.IndexFunc(members, func(m *member) bool { return m.StoreSeq == done.Next }); last >= 0 {

@@ -129,13 +129,18 @@ func RefOf(l jobjson.DeadLetter) queue.JobRef {
 	return queue.JobRef{MessageID: l.ID, StoreSeq: l.Sequence}
 }
 
-// AddTypes gives dead letters their types.
-func (s Service) AddTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
+// RefsOf returns the jobs of dead letters.
+func RefsOf(letters []jobjson.DeadLetter) []queue.JobRef {
 	refs := make([]queue.JobRef, len(letters))
 	for i, letter := range letters {
 		refs[i] = RefOf(letter)
 	}
-	types, err := s.Producer.JobTypes(ctx, refs)
+	return refs
+}
+
+// AddTypes gives dead letters their types.
+func (s Service) AddTypes(ctx context.Context, letters []jobjson.DeadLetter) error {
+	types, err := s.Producer.JobTypes(ctx, RefsOf(letters))
 	for i := range types {
 		letters[i].Type = types[i]
 	}
@@ -214,7 +219,7 @@ func (s Service) Decide(ctx context.Context, d Decision, ref queue.JobRef, reaso
 
 // DecideMany applies a decision to dead letters, several at a time. It starts no more after timeout or
 // a failure, and Next then says where to continue. The counts are valid even with an error.
-func (s Service) DecideMany(ctx context.Context, d Decision, letters []jobjson.DeadLetter, reason string, timeout time.Duration) (jobjson.BulkDecision, error) {
+func (s Service) DecideMany(ctx context.Context, d Decision, letters []queue.JobRef, reason string, timeout time.Duration) (jobjson.BulkDecision, error) {
 	starting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	group, starting := errgroup.WithContext(starting)
@@ -223,11 +228,11 @@ func (s Service) DecideMany(ctx context.Context, d Decision, letters []jobjson.D
 	var next int64
 	for i, letter := range letters {
 		if i > 0 && starting.Err() != nil {
-			next = letters[i-1].Sequence
+			next = letters[i-1].StoreSeq
 			break
 		}
 		group.Go(func() error {
-			switch err := d.write(s.Producer, ctx, RefOf(letter), s.Caller.audit(reason)); {
+			switch err := d.write(s.Producer, ctx, letter, s.Caller.audit(reason)); {
 			case err == nil:
 				done.Add(1)
 			case errors.Is(err, endpoint.ErrNotFound):

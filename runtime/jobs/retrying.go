@@ -158,9 +158,9 @@ func (s Service) redriveEach(ctx context.Context, jobs []endpoint.JobDetails, re
 	if len(jobs) == 0 {
 		return 0, nil
 	}
-	letters := make([]jobjson.DeadLetter, len(jobs))
+	letters := make([]queue.JobRef, len(jobs))
 	for i, job := range jobs {
-		letters[i] = jobjson.DeadLetter{ID: job.MessageID, Sequence: job.StoreSeq}
+		letters[i] = job.JobRef
 	}
 	decided, err := s.DecideMany(ctx, Redrive, letters, reason, MaxWait)
 	if err == nil && decided.Next != 0 {

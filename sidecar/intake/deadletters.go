@@ -118,7 +118,7 @@ func (i *Intake) decideMany(decision jobs.Decision) action {
 		if err != nil {
 			return err
 		}
-		out, err := s.DecideMany(r.Context(), decision, letters, reason, i.options.StoreTimeout)
+		out, err := s.DecideMany(r.Context(), decision, jobs.RefsOf(letters), reason, i.options.StoreTimeout)
 		if err != nil {
 			return kindUnavailable.because(fmt.Sprintf("%d were decided, and then the queue did not answer in time. Repeat the request, which is safe.",
 				out.Done)).after(unavailablePause)
