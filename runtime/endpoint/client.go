@@ -135,7 +135,8 @@ func (c *Client) Run(ctx context.Context) error {
 		defer close(connected)
 		c.connect(lifetime)
 	}()
-	c.loop.run(ctx, c, c.stopped)
+	c.loop.begin(c)
+	c.loop.run(ctx, c.stopped)
 	select { // the last acknowledgements are on their way
 	case <-connected:
 	case <-c.options.Clock.After(flushTimeout):

@@ -57,10 +57,8 @@ func (jq *jobQueries) progress(ctx context.Context, ref queue.JobRef) (JobProgre
 	var state delivery.Progress
 	var listed delivery.ListedJob
 	if err := jq.loop.call(ctx, func() {
-		if jq.controller != nil {
-			state = jq.controller.Progress(ref)
-			listed, _ = jq.controller.Describe(ref)
-		}
+		state = jq.controller.Progress(ref)
+		listed, _ = jq.controller.Describe(ref)
 	}); err != nil {
 		return JobProgress{}, err
 	}
@@ -88,11 +86,7 @@ func (jq *jobQueries) progress(ctx context.Context, ref queue.JobRef) (JobProgre
 // yet, because it is waiting to learn their cause.
 func (jq *jobQueries) addHeldAttempts(ctx context.Context, job *queue.JobDetails) error {
 	var held []queue.Attempt
-	if err := jq.loop.call(ctx, func() {
-		if jq.controller != nil {
-			held = jq.controller.HeldAttempts(job.JobRef)
-		}
-	}); err != nil {
+	if err := jq.loop.call(ctx, func() { held = jq.controller.HeldAttempts(job.JobRef) }); err != nil {
 		return err
 	}
 	order := func(a, b queue.Attempt) int {
@@ -248,7 +242,7 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 // has only in the job's history. Call it on the loop.
 func (jq *jobQueries) addExcusedFailures(jobs []JobSummary) {
 	for i := range jobs {
-		if job := &jobs[i]; job.Status == queue.StatusStored && job.Reason == "" && jq.controller != nil {
+		if job := &jobs[i]; job.Status == queue.StatusStored && job.Reason == "" {
 			job.Reason = jq.controller.Progress(job.JobRef).LastFailure.Reason
 		}
 	}
@@ -338,7 +332,7 @@ func (jq *jobQueries) until(ctx context.Context, doing string, try func() bool) 
 		var next <-chan struct{}
 		err := jq.loop.call(ctx, func() {
 			halted = jq.failure != nil
-			if !halted && (jq.controller == nil || jq.controller.Phase() != delivery.PhaseRunning || !try()) {
+			if !halted && (jq.controller.Phase() != delivery.PhaseRunning || !try()) {
 				next = jq.queueChanged.wait()
 			}
 		})

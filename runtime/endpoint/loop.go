@@ -160,11 +160,17 @@ func (l *loop) call(ctx context.Context, f func()) error {
 	return nil
 }
 
-// run drives m until ctx has ended and stop returns true. Once ctx has ended, it calls stop after
-// every wake-up.
-func (l *loop) run(ctx context.Context, m machine, stop func() bool) {
+// begin makes the caller the driver of m. No closure runs until it calls run.
+func (l *loop) begin(m machine) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.m, l.last, l.timer = m, l.now(), l.clock.NewTimer(0)
+}
+
+// run drives the machine until ctx has ended and stop returns true. Once ctx has ended, it calls stop
+// after every wake-up.
+func (l *loop) run(ctx context.Context, stop func() bool) {
 	defer close(l.done)
-	l.begin(m)
 	defer l.timer.Stop()
 	l.drive()
 	ended := ctx.Done()
@@ -185,12 +191,6 @@ func (l *loop) run(ctx context.Context, m machine, stop func() bool) {
 			return
 		}
 	}
-}
-
-func (l *loop) begin(m machine) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.m, l.last, l.timer = m, l.now(), l.clock.NewTimer(0)
 }
 
 func (l *loop) markStopping() {

@@ -26,7 +26,8 @@ func startLoop(t *testing.T) (l *loop, m *idleMachine, stop func()) {
 	t.Helper()
 	l, m = newLoop(clock.RealClock{}), &idleMachine{}
 	ctx, cancel := context.WithCancel(t.Context())
-	go l.run(ctx, m, func() bool { return true })
+	l.begin(m)
+	go l.run(ctx, func() bool { return true })
 	stop = func() {
 		cancel()
 		<-l.done
@@ -114,7 +115,8 @@ func TestLoopRestsAfterATick(t *testing.T) {
 	rested := make(chan struct{})
 	l := newLoop(clock.RealClock{})
 	ctx, cancel := context.WithCancel(t.Context())
-	go l.run(ctx, &restless{rested: rested}, func() bool { return true })
+	l.begin(&restless{rested: rested})
+	go l.run(ctx, func() bool { return true })
 	t.Cleanup(func() {
 		cancel()
 		<-l.done
@@ -206,7 +208,9 @@ func TestStoppingLoopSleepsBetweenChecks(t *testing.T) {
 		cancel()
 		const maxChecks = 1000
 		start, checks := time.Now(), 0
-		newLoop(clock.RealClock{}).run(ctx, &idleMachine{}, func() bool {
+		l := newLoop(clock.RealClock{})
+		l.begin(&idleMachine{})
+		l.run(ctx, func() bool {
 			checks++
 			return time.Since(start) >= 100*time.Millisecond || checks == maxChecks
 		})

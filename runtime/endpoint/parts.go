@@ -17,13 +17,13 @@ import (
 // only on the loop.
 type controllerState struct {
 	loop         *loop
-	controller   *delivery.Controller // nil before Run
+	controller   *delivery.Controller // set before the loop runs a closure
 	failure      *delivery.Failed     // nil unless the flow is halted
 	queueChanged signal               // raised by each write and load
 }
 
-// live reports whether a Controller has started and has not failed.
-func (c *controllerState) live() bool { return c.controller != nil && c.failure == nil }
+// live reports whether the Controller has not failed.
+func (c *controllerState) live() bool { return c.failure == nil }
 
 // maintenance is what each background task of a Producer needs.
 type maintenance struct {

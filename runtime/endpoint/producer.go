@@ -214,8 +214,9 @@ func (p *Producer) Run(ctx context.Context) error {
 	if p.tracer != nil {
 		defer p.recordFailures()()
 	}
-	p.loop.post(p.startController)
-	p.loop.run(ctx, p, p.stopped)
+	p.loop.begin(p)
+	p.startController() // ahead of the streams and calls that came before Run
+	p.loop.run(ctx, p.stopped)
 	p.end()
 	return nil
 }
@@ -362,7 +363,7 @@ func (p *Producer) flush() {
 // once does not count.
 func (p *Producer) noteWaiting() {
 	waited := p.waiting
-	p.waiting = p.controller != nil && p.controller.WantsWorker()
+	p.waiting = p.controller.WantsWorker()
 	if p.waiting && !waited && p.options.OnWaiting != nil {
 		p.options.OnWaiting()
 	}
@@ -375,9 +376,6 @@ func (p *Producer) paused(gap time.Duration) {
 
 // step feeds one event, and the events that its own actions lead to, in order.
 func (p *Producer) step(event delivery.Event) {
-	if p.controller == nil {
-		return
-	}
 	if p.stepping {
 		p.events = append(p.events, event)
 		return
@@ -395,9 +393,6 @@ type streamMessage struct {
 
 // stepFrame is step for the messages of a frame.
 func (p *Producer) stepFrame(conn delivery.ConnID, owner string, messages []streamMessage) {
-	if p.controller == nil {
-		return
-	}
 	for _, checked := range messages {
 		switch m := checked.message.(type) {
 		case protocol.Produced:
@@ -412,9 +407,6 @@ func (p *Producer) stepFrame(conn delivery.ConnID, owner string, messages []stre
 
 // act executes the Controller's pending actions, and processes the events that they raise.
 func (p *Producer) act() {
-	if p.controller == nil {
-		return
-	}
 	p.stepping = true
 	for done := 0; ; done++ { // the actions append to the events
 		p.executeAll(p.controller.Act(p.loop.last))

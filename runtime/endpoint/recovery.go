@@ -14,13 +14,9 @@ import (
 
 // Recover restarts a flow after a terminal failure, with a new Controller that loads the queue
 // under the next epoch (G-163, B-237). Producer streams stay open, and workers reconnect. It does
-// nothing unless the flow has failed. Before Run, it clears ProducerOptions.Halted.
+// nothing unless the flow has failed.
 func (p *Producer) Recover() {
 	p.loop.post(func() {
-		if p.incarnation == 0 { // Run has not started a Controller yet
-			p.options.Halted = nil
-			return
-		}
 		if p.failure == nil || p.stopping {
 			return
 		}
@@ -35,7 +31,7 @@ func (p *Producer) Recover() {
 // that has failed keeps waiting for Recover.
 func (p *Producer) Reload(ctx context.Context) error {
 	return p.loop.call(ctx, func() {
-		if p.incarnation > 0 && p.failure == nil && !p.stopping {
+		if p.failure == nil && !p.stopping {
 			p.startController()
 		}
 	})

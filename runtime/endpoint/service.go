@@ -205,7 +205,7 @@ func serve[M any](ctx context.Context, out *transport.Outbox[M], send func(...M)
 }
 
 func (p *Producer) attachWorker(conn delivery.ConnID, worker delivery.Worker, out *transport.Outbox[protocol.ToWorker]) {
-	if p.stopping || p.controller == nil {
+	if p.stopping {
 		out.Close()
 		return
 	}

@@ -128,9 +128,6 @@ func (p *Producer) nameKeys(ctx context.Context, seqs []int64, keys *delivery.Tr
 }
 
 func (p *Producer) snapshot() ProducerStats {
-	if p.controller == nil {
-		return ProducerStats{Phase: delivery.PhaseLoading, Intake: p.intake, QueueAvailable: true}
-	}
 	now := p.options.Clock.Now()
 	stats := ProducerStats{
 		Stats: p.controller.Stats(), Intake: p.intake, Failure: p.failure, Failures: maps.Clone(p.failures), SessionAge: now.Sub(p.began),
@@ -177,11 +174,7 @@ func invalidRefusal(m wire.Malformed) protocol.Refused {
 // ErrUnavailable after Run has ended.
 func (p *Producer) Activity(ctx context.Context, maxJobs int) ([]delivery.WorkerActivity, error) {
 	var workers []delivery.WorkerActivity
-	if err := p.loop.call(ctx, func() {
-		if p.controller != nil {
-			workers = p.controller.Activity(p.loop.now(), maxJobs)
-		}
-	}); err != nil {
+	if err := p.loop.call(ctx, func() { workers = p.controller.Activity(p.loop.now(), maxJobs) }); err != nil {
 		return nil, err
 	}
 	return workers, nil

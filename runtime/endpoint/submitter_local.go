@@ -32,16 +32,14 @@ func (s *localMessages) clear() {
 }
 
 // flushSubmitter passes the local submitter's buffered acknowledgements and jobs to the Controller
-// in one step. The buffer is cleared even if there is no Controller.
+// in one step.
 func (p *Producer) flushSubmitter() {
-	if p.controller != nil {
-		for i := range p.submitted.acknowledged {
-			p.controller.TakeStoredAck(p.submitterConn, &p.submitted.acknowledged[i])
-		}
-		for i := range p.submitted.produced {
-			job := &p.submitted.produced[i]
-			p.controller.TakeProduced(p.loop.last, p.submitterConn, &job.message, job.digest)
-		}
+	for i := range p.submitted.acknowledged {
+		p.controller.TakeStoredAck(p.submitterConn, &p.submitted.acknowledged[i])
+	}
+	for i := range p.submitted.produced {
+		job := &p.submitted.produced[i]
+		p.controller.TakeProduced(p.loop.last, p.submitterConn, &job.message, job.digest)
 	}
 	p.submitted.clear()
 	p.act()
@@ -91,7 +89,7 @@ func (h localHost) refusal() error {
 }
 
 func (h localHost) creditError() error {
-	if h.controller == nil || h.controller.Phase() != delivery.PhaseRunning {
+	if h.controller.Phase() != delivery.PhaseRunning {
 		return ErrUnavailable
 	}
 	return &NoCreditError{RetryAfter: time.Second}

@@ -15,6 +15,7 @@ import (
 // refused behind it leaves nothing, or a full flow would eat memory at the rate of its refusals.
 func TestRefusedSubmissionsLeaveNothingInLine(t *testing.T) {
 	p := NewProducer(ProducerOptions{Config: delivery.DefaultControllerConfig(), Log: logr.Discard(), Intake: delivery.SetIntake{Open: true}})
+	p.controller = delivery.NewController(p.config, CryptoRandom{}) // it never loads, so it grants no credit
 	waits := func() *submission {
 		job := protocol.Job{MessageID: "id", Payload: []byte("payload")}
 		return &submission{entry: Submission{Job: job, Reply: alone()}}

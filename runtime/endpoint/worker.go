@@ -207,7 +207,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	for _, l := range w.links {
 		background.Go(func() { l.connect(ctx) })
 	}
-	w.loop.run(ctx, w, func() bool {
+	w.loop.begin(w)
+	w.loop.run(ctx, func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.status = w.group.Status(w.loop.now()) // before Status can find the loop ended
