@@ -137,7 +137,7 @@ const Version = 1
 // A level says what a runtime knows. Pods of different levels work together.
 const (
 	// Level is that of this build. Raise it in a release that adds something which older pods would ignore.
-	Level = 1
+	Level = 2
 	// MinLevel is the lowest that is supported: that of release 0.7, which sends no level.
 	MinLevel = 0
 	// OutdatedLevel stands for the releases before 0.7. They send no level either, so a reader has to recognise them.

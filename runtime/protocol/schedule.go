@@ -49,6 +49,8 @@ type Schedule struct {
 	// Unique, unless 0, stands for the name of a unique job. The producer computes it, because it
 	// covers the job's owner.
 	Unique KeyHash
+	// Held keeps a job from starting until it is released. No header sets it.
+	Held bool
 }
 
 // Replacement names an earlier job whose id a submission takes over.
@@ -67,7 +69,8 @@ type Replacement struct {
 
 // IsZero reports whether no option is set.
 func (s Schedule) IsZero() bool {
-	return s.NotBefore.IsZero() && s.Expires.IsZero() && s.Priority == PriorityNormal && s.Key == "" && s.Unique == 0
+	hasTimes := !s.NotBefore.IsZero() || !s.Expires.IsZero()
+	return !hasTimes && s.Priority == PriorityNormal && s.Key == "" && s.Unique == 0 && !s.Held
 }
 
 // KeyHash stands for a key in memory, so that a job's cost does not depend on the key's length.

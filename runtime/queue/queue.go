@@ -150,6 +150,12 @@ type Row struct {
 	Schedule protocol.Schedule
 	// CancelRequested is set by a Cancel that is not final.
 	CancelRequested bool
+	// Deaths counts how often the job has become a dead letter. Formats before 7 did not count.
+	Deaths int
+	// Started is set while the start of a job that may start only once is recorded.
+	Started bool
+	// EraseAtEnd marks a job that is to keep no arguments once it has ended.
+	EraseAtEnd bool
 }
 
 // State is what Load restores besides the rows.

@@ -55,6 +55,8 @@ type Record struct {
 	CancelRequested bool
 	History         []Attempt
 	Checkpoint      []byte
+	Deaths          int
+	EraseAtEnd      bool
 
 	// Type is that of a settled job. Any other has it in its headers.
 	Type string
@@ -86,6 +88,8 @@ func (r *Record) Validate(previous, cursor int64) error {
 		return invalid("unknown state %.32q", r.Status)
 	case min(r.Attempts, r.Uncounted) < 0 || max(r.Attempts, r.Uncounted) > math.MaxInt32:
 		return invalid("the number of attempts is out of range")
+	case r.Deaths < 0 || r.Deaths > math.MaxInt32:
+		return invalid("the number of deaths is out of range")
 	case len(r.Reason) > protocol.MaxReasonBytes:
 		return invalid("the reason has %d bytes, the limit is %d", len(r.Reason), protocol.MaxReasonBytes)
 	case !storable(r.StoredAt) || needsSince && !storable(r.Since):

@@ -191,6 +191,8 @@ func (q *Queue) transact(write func(*table) error) (bytes int64, err error) {
 	}
 	if t.format < Format {
 		t.put(t.meta, keyFormat, seqKey(Format))
+	}
+	if t.format < formatOutcomes {
 		t.requireMigration()
 	}
 	if err := write(t); err != nil {

@@ -35,7 +35,9 @@ var (
 const (
 	// Format is the version of the data that this build writes. It reads every format from oldestFormat
 	// on. It refuses any other with queue.ErrUnsupportedFormat, and leaves the data as they are.
-	Format = 6
+	Format = 7
+	// formatOutcomes is the first format whose entries have their types and outcomes. Earlier ones need a migration.
+	formatOutcomes = 6
 	// oldestFormat is that of the first release.
 	oldestFormat = 2
 

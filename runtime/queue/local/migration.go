@@ -38,7 +38,7 @@ type migrationStep struct {
 // migrate does nothing if the tree is up to date.
 func (q *Queue) migrate(ctx context.Context) error {
 	due, err := readView(ctx, q, func(v *view) (bool, error) {
-		return v.lockedTree.format < Format || v.lockedTree.meta.Get(keyMigration) != nil, nil
+		return v.lockedTree.format < formatOutcomes || v.lockedTree.meta.Get(keyMigration) != nil, nil
 	})
 	if err != nil || !due {
 		return err

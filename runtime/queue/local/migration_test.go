@@ -110,7 +110,7 @@ func TestAMigrationSurvivesACrashBeforeEachCommit(t *testing.T) {
 	_, _, err := q.Load(ctx, "owner", func(queue.Row) error { return nil })
 	must(t, err)
 	local.SetTreeGate(q, nil)
-	if !slices.Contains(reports, "800 results migrated to format 6") || len(crashes) < 6 {
+	if !slices.Contains(reports, "800 results migrated to format 7") || len(crashes) < 6 {
 		t.Fatalf("%d commits with the progress %q", len(crashes), reports)
 	}
 	worksOff(t, q, dir, after)

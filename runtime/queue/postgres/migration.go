@@ -74,7 +74,7 @@ func (q *Queue) lockMigrated(ctx context.Context, conn *pgxpool.Conn, owner stri
 		if err := conn.SendBatch(ctx, b).Close(); err != nil {
 			return nil, fmt.Errorf("locking: %w", err)
 		}
-		outdated := t.flow.format < FlowFormat && t.flow.cursor > 0
+		outdated := t.flow.format < formatOutcomes && t.flow.cursor > 0
 		if !outdated && stored == nil {
 			return t, nil
 		}

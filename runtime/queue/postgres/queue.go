@@ -38,7 +38,9 @@ const (
 	formatJobFeatures = 4
 	// FlowFormat is the format that Load and Import give to one flow, and the newest that this build
 	// reads. The tables keep Format.
-	FlowFormat = 6
+	FlowFormat = 7
+	// formatOutcomes is the first format whose entries have their types and outcomes. Earlier ones need a migration.
+	formatOutcomes = 6
 
 	// DefaultSchema is the database schema where Options.Schema is empty.
 	DefaultSchema = "workpulling"

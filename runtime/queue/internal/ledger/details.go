@@ -16,6 +16,10 @@ type Details struct {
 	Type            string
 	Submitter       string
 	CancelRequested bool
+	// These are as in queue.Row.
+	Deaths     int
+	Started    bool
+	EraseAtEnd bool
 }
 
 // NewDetails returns d as an entry holds it: nil if it is empty.
@@ -40,7 +44,10 @@ func (d *Details) Settled(status Status) *Details {
 	if d == nil {
 		return nil
 	}
-	rest := Details{Schedule: protocol.Schedule{Key: d.Schedule.Key, Priority: d.Schedule.Priority, Unique: d.Schedule.Unique}, Type: d.Type}
+	rest := Details{
+		Schedule: protocol.Schedule{Key: d.Schedule.Key, Priority: d.Schedule.Priority, Unique: d.Schedule.Unique},
+		Type:     d.Type, Deaths: d.Deaths,
+	}
 	if status == Cancelled {
 		rest.Submitter = d.Submitter
 	}

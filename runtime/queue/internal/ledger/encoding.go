@@ -29,8 +29,18 @@ const (
 	flagType      = 1 << 7
 )
 
+// The second group of flags, which came with format 7. It is left out if none is set.
+const (
+	flagDeaths = 1 << iota
+	flagHeld
+	flagStarted
+	flagEraseAtEnd
+	allLaterFlags = 1<<iota - 1
+)
+
 // AppendDetails appends the key, the submitter, the flags, and the times, the place, the unique name and the type
-// that are set, or nothing for nil. The key is first so that a database can match it as a prefix.
+// that are set, and then the second group of flags with its values. It appends nothing for nil. The key is first so
+// that a database can match it as a prefix.
 func AppendDetails(b []byte, d *Details) []byte {
 	if d == nil {
 		return b
@@ -61,7 +71,43 @@ func AppendDetails(b []byte, d *Details) []byte {
 		b[flags] |= flagType
 		b = codec.AppendText(b, d.Type)
 	}
+	return appendLaterDetails(b, d)
+}
+
+func appendLaterDetails(b []byte, d *Details) []byte {
+	var flags uint64
+	if d.Deaths > 0 {
+		flags |= flagDeaths
+	}
+	if d.Schedule.Held {
+		flags |= flagHeld
+	}
+	if d.Started {
+		flags |= flagStarted
+	}
+	if d.EraseAtEnd {
+		flags |= flagEraseAtEnd
+	}
+	if flags == 0 {
+		return b
+	}
+	b = binary.AppendUvarint(b, flags)
+	if d.Deaths > 0 {
+		b = binary.AppendUvarint(b, uint64(d.Deaths))
+	}
 	return b
+}
+
+func (r *reader) laterDetails(d *Details) {
+	flags := r.Count()
+	d.Schedule.Held = flags&flagHeld != 0
+	d.Started = flags&flagStarted != 0
+	d.EraseAtEnd = flags&flagEraseAtEnd != 0
+	if flags&flagDeaths != 0 {
+		d.Deaths = r.Count()
+		r.Failed = r.Failed || d.Deaths == 0
+	}
+	r.Failed = r.Failed || flags == 0 || flags > allLaterFlags
 }
 
 // DecodeDetails is the inverse of AppendDetails.
@@ -87,6 +133,9 @@ func DecodeDetails(b []byte) (*Details, error) {
 	}
 	if flags&flagType != 0 {
 		d.Type = r.Text()
+	}
+	if len(r.Rest) > 0 {
+		r.laterDetails(&d)
 	}
 	r.Failed = r.Failed || d.Schedule.Priority > protocol.PriorityLow
 	return finish(&r, "details", NewDetails(d))

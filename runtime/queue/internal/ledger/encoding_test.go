@@ -34,12 +34,18 @@ var encodings = map[string]interface {
 	checkInput(t *testing.T, input []byte)
 }{
 	"details": encoding[*Details]{
-		&Details{protocol.Schedule{NotBefore: moment, Expires: moment.Add(1), Priority: protocol.PriorityLow, Key: "k"}, "", "ann", true},
+		&Details{
+			Schedule:  protocol.Schedule{NotBefore: moment, Expires: moment.Add(1), Priority: protocol.PriorityLow, Key: "k"},
+			Submitter: "ann", CancelRequested: true,
+		},
 		"016b03616e6e1e17979cfe362a000517979cfe362a0006", AppendDetails, DecodeDetails,
 	},
 	"history": encoding[[]queue.Attempt]{
 		[]queue.Attempt{{Number: 3, StartedAt: moment, Duration: 129, Worker: "w", Outcome: protocol.Nacked, Reason: "r", Output: output}, {}},
 		"0317979cfe362a00058101020177017203612f62c801027879" + "00800000000000000000000000000000", AppendHistory, DecodeHistory,
+	},
+	"details of format 7": encoding[*Details]{
+		&Details{Schedule: protocol.Schedule{Held: true}, Deaths: 300, Started: true, EraseAtEnd: true}, "0000000fac02", AppendDetails, DecodeDetails,
 	},
 	"details with a type": encoding[*Details]{&Details{Type: "t"}, "0000800174", AppendDetails, DecodeDetails},
 	"history with a log": encoding[[]queue.Attempt]{

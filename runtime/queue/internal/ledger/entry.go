@@ -92,7 +92,7 @@ func (e Entry) Row() queue.Row {
 	return queue.Row{
 		JobRef: e.JobRef, Type: d.Type, PayloadBytes: e.PayloadBytes, Accepted: e.Accepted,
 		Attempts: e.Attempts, Uncounted: e.Uncounted, StoredAt: e.StoredAt,
-		Schedule: d.Schedule, CancelRequested: d.CancelRequested,
+		Schedule: d.Schedule, CancelRequested: d.CancelRequested, Deaths: d.Deaths, Started: d.Started, EraseAtEnd: d.EraseAtEnd,
 	}
 }
 
@@ -205,6 +205,7 @@ func (e *Entry) markDeadLetter(r queue.DeadLetterRequest, now time.Time) bool {
 	}
 	d := e.Details.Value()
 	d.CancelRequested = false
+	d.Deaths++
 	e.Details = e.Details.replace(d)
 	return true
 }
