@@ -55,6 +55,9 @@ ARGS ?=
 NODES ?= 1
 RELEASE ?= 0.7.0
 FULL ?=
+QUEUE ?=
+SCRIPTS ?=
+FOR ?=
 
 ##@ Start here
 
@@ -106,9 +109,9 @@ images: ## Write the images for a local cluster into dist/
 TEST_RESULTS = bin/test-results$(if $(FULL),,-short).json
 # The slowest packages start first. Most of them wait, so several packages run at once.
 SLOW_TESTS := ./internal/app/cli ./runtime/delivery ./sidecar/worker ./sidecar/producer ./runtime/queue/postgres ./runtime/queue/local \
-	./runtime/endpoint ./sidecar/intake ./runtime/fencing ./test/goapi
+	./runtime/endpoint ./sidecar/intake ./runtime/fencing ./test/goapi ./test/promises
 ALL_PACKAGES = go list -find $(SLOW_TESTS) ./...
-# SLOW_TESTS adds test/goapi, which holds the tests of the root package.
+# SLOW_TESTS adds test/goapi, which holds the tests of the root package, and test/promises.
 SHIPPED_PACKAGES = go list -find $(SLOW_TESTS) $$(go list -find ./... | grep -vE '/workpulling/(examples|hack|test|runtime/simulation/cmd)(/|$$)')
 TESTS_AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 4))
 TEST_SUMMARY := $(GOTESTSUM) --format pkgname --format-hide-empty-pkg
@@ -294,6 +297,12 @@ chaos: cluster-bin $(HELM) ## Break a real local Kubernetes for MINUTES=n under 
 .PHONY: sim
 sim: ## Run the simulator (SEEDS=n, or SEED=k to replay one)
 	@go run ./runtime/simulation/cmd/sim -seeds $(SEEDS) $(if $(SEED),-seed $(SEED))
+
+.PHONY: promises
+promises: ## Play random scripts against the promises about jobs (QUEUE=memory, local or postgres; SCRIPTS=n, FOR=10m, or SEED=k to replay one; FOCUS=regexp)
+	@hack/setup.sh go $(if $(filter memory local,$(QUEUE)),,postgres)
+	@WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "promises" go test -v -count=1 -timeout 0 ./test/promises -run 'TestPromisesHold/$(QUEUE)' -args \
+		$(if $(SCRIPTS),-scripts=$(SCRIPTS)) $(if $(FOR),-duration=$(FOR)) $(if $(SEED),-seed=$(SEED)) -promise='$(FOCUS)' $(ARGS)
 
 .PHONY: contract
 contract: ## Check hack/contract/README.md: every id is there, every test that is named exists and passes (RESULTS=file of an earlier `make test-all`)

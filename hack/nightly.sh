@@ -50,6 +50,7 @@ e2e() {
 
 step unit env WORKPULLING_REQUIRE_POSTGRES=1 bash -c 'hack/setup.sh postgres && make test-all && make contract RESULTS=bin/test-results.json'
 step seeds make sweep SEEDS="${SEEDS:-1000000}"
+step promises bash -c 'make promises QUEUE=memory SCRIPTS=100000 && make promises QUEUE=local FOR=10m && make promises QUEUE=postgres FOR=10m'
 step mutants make mutants RECORD=1
 step fuzz make fuzz TIME="${FUZZ_TIME:-5m}" RECORD=1
 step crash make crash DURATION="${CRASH_DURATION:-10m}" RESULTS="$results"
