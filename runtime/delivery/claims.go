@@ -19,7 +19,7 @@ func (r *recovery) claims(now Now, b *binding, claims []protocol.Claim) ([]proto
 	var ended []protocol.ClaimRef
 	unknown := ResolveClaims{PodUID: b.pod.uid, BindingID: b.id}
 	for _, claim := range claims {
-		proven := r.tickets.prove(b.pod.uid, claim)
+		in, proven := r.tickets.prove(b.pod.uid, claim)
 		if claim.State == protocol.ClaimLost {
 			ended = append(ended, claim.Ref()) // it counts once, proven or not
 		}
@@ -30,7 +30,7 @@ func (r *recovery) claims(now Now, b *binding, claims []protocol.Claim) ([]proto
 		j := r.jobs.find(queue.JobRef(claim.Ref()))
 		switch {
 		case j != nil:
-			r.claim(now, b, j, claim)
+			r.claim(now, b, j, claim, in != r.jobs.lives[j.Seq])
 			if j.binding == b {
 				resumed = append(resumed, j)
 			}
@@ -64,28 +64,29 @@ func (r *recovery) describeAdopted(b *binding, resumed []*job) []protocol.Adopte
 	return adopted
 }
 
-// claim settles one proven claim of a live job.
-func (r *recovery) claim(now Now, b *binding, j *job, claim protocol.Claim) {
+// claim settles one proven claim of a live job. beforeRedrive says that the job has been a dead letter
+// since that try began, so only its success counts.
+func (r *recovery) claim(now Now, b *binding, j *job, claim protocol.Claim, beforeRedrive bool) {
 	switch claim.State {
 	case protocol.ClaimConfirmed:
 		if j.place != settling && !r.settler.roomForResult(claim.Output) {
 			// The worker settles an adopted job, and repeats that until its result finds room.
-			if r.resumeClaimed(b, j, j.attempt()); j.binding == b {
+			if r.resumeClaimed(b, j, j.attempt(), beforeRedrive); j.binding == b {
 				return
 			}
 		}
 		r.finishClaimed(now, b, j, claim.Reason, claim.Output)
 	case protocol.ClaimRunning:
-		r.resumeClaimed(b, j, claim.Attempt)
+		r.resumeClaimed(b, j, claim.Attempt, beforeRedrive)
 	case protocol.ClaimLost:
-		r.countLost(now, b, j, claim.Attempt)
+		r.countLost(now, b, j, claim.Attempt, beforeRedrive)
 	}
 }
 
 // resumeClaimed gives a running job to the worker that runs it. An attempt older than the job's has
 // been counted as failed or lost. A newer one was dispatched before a crash that lost the count.
 // A worker also claims a try whose outcome was taken, if it has not heard so yet.
-func (r *recovery) resumeClaimed(b *binding, j *job, attempt int) {
+func (r *recovery) resumeClaimed(b *binding, j *job, attempt int, beforeRedrive bool) {
 	switch {
 	case j.binding == b: // the worker has the job already
 	case !j.Queued():
@@ -95,7 +96,9 @@ func (r *recovery) resumeClaimed(b *binding, j *job, attempt int) {
 	case !b.roomToAdopt():
 		r.drop("claim-span")
 	default:
-		if j.wasDeadLetter && j.answered { // its latest try has ended, so this one can be from before the redrive
+		// A queue that counts no deaths leaves a guess: the latest try has ended, so this can be an earlier one.
+		mayBeEarlier := j.wasDeadLetter && j.answered
+		if beforeRedrive || mayBeEarlier {
 			j.earlierTry = true
 		}
 		r.jobs.withdraw(j)
@@ -120,11 +123,11 @@ func (r *recovery) finishClaimed(now Now, b *binding, j *job, reason string, ans
 }
 
 // countLost counts a try whose outcome will never be known, as if its worker had been lost.
-func (r *recovery) countLost(now Now, b *binding, j *job, attempt int) {
+func (r *recovery) countLost(now Now, b *binding, j *job, attempt int, beforeRedrive bool) {
 	switch {
 	case !j.Queued():
 		r.drop("claim-moved")
-	case attempt != j.attempt(), b.pod.terminating:
+	case attempt != j.attempt(), b.pod.terminating, beforeRedrive:
 		r.drop("claim-attempt") // counted by what its worker reported, or older than a redrive
 	default:
 		r.jobs.withdraw(j)

@@ -102,5 +102,5 @@ func (s *bindingSet) tellTaken(b *binding, seq int64) {
 
 // ticket returns the proof with which the binding's worker can claim the job.
 func (s *bindingSet) ticket(b *binding, j *job) protocol.Ticket {
-	return s.tickets.of(b.pod.uid, j.Seq, j.attempt(), j.Body.MessageID)
+	return s.tickets.of(b.pod.uid, j.Seq, s.jobs.lives.ofTry(j), j.attempt(), j.Body.MessageID)
 }

@@ -27,6 +27,7 @@ type jobTable struct {
 	backedOff int
 
 	deadLetters  int64 // in the queue
+	lives        lives
 	releaseTimer *timer
 	unloadTimer  *timer
 
@@ -148,6 +149,7 @@ func (t *jobTable) forget(j *job) {
 	}
 	t.backlog.Vacate(j)
 	delete(t.byID, j.Body.MessageID)
+	delete(t.lives, j.Seq)
 	j.place = nowhere
 	t.unpark(j)
 	t.backedOff -= oneIf(j.backedOff)

@@ -35,6 +35,7 @@ func (r *recovery) restore(now Now, rows *PackedRows, state queue.State, alone b
 		clear(r.settler.formerLetters) // they may be dead letters again
 	}
 	whole := rows.unpack(before)
+	r.jobs.lives = rows.lives
 	r.jobs.backlog.RestorePacked(&rows.packed)
 	r.jobs.backlog.RestoreIndexed(rows.indexed)
 	r.jobs.ordered = r.jobs.ordered || rows.options.ordered
@@ -162,6 +163,7 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	if t := r.settler.limiter.byName[row.Type]; t != nil {
 		j.Guards.Task = t.id
 	}
+	r.jobs.lives.note(row)
 	j.earlierTry = true
 	j.wasDeadLetter = true
 	j.redriven = true

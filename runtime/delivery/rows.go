@@ -23,6 +23,7 @@ type PackedRows struct {
 	whole    []wholeRow
 	// cancelled are the rows with CancelRequested.
 	cancelled []queue.JobRef
+	lives     lives
 
 	expireRetries bool
 
@@ -45,6 +46,7 @@ type wholeRow struct {
 // NewPackedRows returns an empty PackedRows for the answer to one LoadQueue.
 func (c *Controller) NewPackedRows() *PackedRows {
 	r := &PackedRows{inMemory: make(map[string]struct{}, len(c.jobs.byID)), expireRetries: c.cfg.ExpireRetries}
+	r.lives = lives{}
 	r.indexed = backlog.NewIndexedRows(c.keyLimits(), c.wall(c.now))
 	r.table, r.suspended, r.numbering = c.table.merged, c.table.suspended, c.limiter.numbering()
 	for id := range c.jobs.byID {
@@ -80,6 +82,7 @@ func (r *PackedRows) Add(row queue.Row) {
 	meta.EndExpiryOfRetry(r.expireRetries)
 	meta.Guards.Task = r.taskID(row.Type)
 	r.options.note(&meta)
+	r.lives.note(row)
 	switch _, inMemory := r.inMemory[row.MessageID]; {
 	case r.err != nil: // the first error stands
 	case row.StoreSeq <= r.last:

@@ -14,23 +14,18 @@ type gift struct {
 	podUID   string
 	storeSeq int64
 	attempt  int
-}
-
-// proof is what a true claim of a gift carries.
-type proof struct {
-	id     string
-	ticket protocol.Ticket
+	id       string
+	ticket   protocol.Ticket // differs after a redrive
 }
 
 // gave notes that a pod was given an attempt of a job.
 func (l *ledger) gave(podUID string, ref queue.JobRef, attempt int, ticket protocol.Ticket) {
-	l.given[gift{podUID, ref.StoreSeq, attempt}] = proof{ref.MessageID, ticket}
+	l.given[gift{podUID, ref.StoreSeq, attempt, ref.MessageID, ticket}] = true
 }
 
 // proves reports whether a claim is true of what that pod was given, whatever became of it.
 func (l *ledger) proves(podUID string, c protocol.Claim) bool {
-	p, ok := l.given[gift{podUID, c.StoreSeq, c.Attempt}]
-	return ok && p.id == c.MessageID && p.ticket == c.Ticket && !p.ticket.IsZero()
+	return l.given[gift{podUID, c.StoreSeq, c.Attempt, c.MessageID, c.Ticket}] && !c.Ticket.IsZero()
 }
 
 // guard is a worker process that ran or had finished a job when a new producer loaded it. If it comes back in time, nobody else
@@ -218,9 +213,6 @@ func (v *claimView) adopted(conn delivery.ConnID, b *bindingView, a protocol.Ado
 	v.dispatch.adopt(d)
 	delete(v.guards, a.StoreSeq)
 	f := v.w.ledger.bySeq[a.StoreSeq]
-	if f != nil && f.redrives > 0 && f.dispatches == 0 && f.redrivenIn != v.session {
-		f.earlierTry = true
-	}
 	if v.newest() && (f == nil || f.ref != ref || f.settled) {
 		v.w.violate("I-2", "%s adopts %v, which is not stored any more", v.p.name, ref)
 	}

@@ -85,7 +85,7 @@ func (v *controllerView) redriven(e delivery.Redriven) {
 	if v.loading || e.Epoch != v.p.epoch || !v.newest() || f == nil || f.ref != e.Row.JobRef || f.settled {
 		return
 	}
-	f.untold, f.holder, f.redrivenIn = false, v, v.session
+	f.untold, f.holder = false, v
 }
 
 // after looks at what the event made the controller do.

@@ -218,7 +218,9 @@ func (v *dispatchView) forgetReturned(ref queue.JobRef) { delete(v.returned, ref
 
 func (v *dispatchView) adopt(d *deliveryView) {
 	if before := v.latest[d.ref.MessageID]; before == nil || before.heard || before.beforeRedrive {
-		d.beforeRedrive = v.wasDead[d.ref]
+		f := v.w.ledger.bySeq[d.ref.StoreSeq]
+		wasRedriven := f != nil && f.redrives > 0 // its ticket may say so to any controller
+		d.beforeRedrive = v.wasDead[d.ref] || wasRedriven
 	}
 	v.checkElsewhere(d, protocol.Delivery{Redelivered: true})
 	v.latest[d.ref.MessageID] = d

@@ -35,9 +35,6 @@ type life struct {
 	lost       int  // runs of it that were claimed lost, perhaps of a time before a redrive
 	released   bool // its worker was told to forget it before its end was durable
 
-	redrivenIn string // the session that was told of its latest redrive
-	earlierTry bool   // a session that cannot know of that redrive has adopted a try from before it
-
 	featureLife
 }
 
@@ -54,7 +51,7 @@ type ledger struct {
 	maxAttempts  int    // the lowest that was ever configured; 0 if never limited
 	mostAttempts int    // the highest, without end if it was ever unlimited
 
-	given       map[gift]proof
+	given       map[gift]bool
 	submissions map[string]*submission
 	settledIDs  map[string]bool // ids that ended well or among the dead letters, once
 	lost        map[string]bool // ids that a volatile queue forgot
@@ -75,7 +72,7 @@ func newLedger(w *flow) *ledger {
 // begin opens the book of an empty queue.
 func (l *ledger) begin() {
 	l.epoch, l.cursor, l.open = 0, 0, nil
-	l.byID, l.bySeq, l.given = map[string]*life{}, map[int64]*life{}, map[gift]proof{}
+	l.byID, l.bySeq, l.given = map[string]*life{}, map[int64]*life{}, map[gift]bool{}
 	l.byKey = map[string][]*life{}
 }
 
@@ -300,7 +297,7 @@ func (l *ledger) deadLettered(p *producer, d queue.DeadLetterRequest) {
 		}
 	case d.Reason == "":
 		l.w.violate("I-10", "%v became a dead letter without a reason", d.JobRef)
-	case f.rejects == 0 && !f.earlierTry && !l.isDamaged(f) && (l.maxAttempts == 0 || f.dispatches+f.lost < l.maxAttempts):
+	case f.rejects == 0 && !l.isDamaged(f) && (l.maxAttempts == 0 || f.dispatches+f.lost < l.maxAttempts):
 		l.w.violate("I-10", "%v became a dead letter (%s) after %d dispatches, at least %d are allowed and nobody rejected it",
 			d.JobRef, d.Reason, f.dispatches, l.maxAttempts)
 	}
@@ -326,7 +323,7 @@ func (l *ledger) redriven(f *life) {
 	l.writes++
 	l.effects++
 	f.dead, f.settled, f.dispatches, f.rejects = false, false, 0, 0
-	f.uncounted, f.redrivenIn, f.earlierTry = 0, "", false
+	f.uncounted = 0
 	f.schedule.NotBefore, f.schedule.Expires, f.retryAt = time.Time{}, time.Time{}, time.Time{}
 	f.redrives++
 	f.untold = true

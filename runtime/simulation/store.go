@@ -33,6 +33,7 @@ type storedJob struct {
 	digest              queue.Digest
 	accepted            bool
 	attempts, uncounted int
+	deaths              int
 	status              string
 	notBefore           time.Time
 	settledAt           time.Duration // the later of confirm and accept
@@ -76,7 +77,7 @@ func (s *store) load() (queue.State, queue.Epoch, []queue.Row, error) {
 
 func (j *storedJob) row() queue.Row {
 	return queue.Row{
-		JobRef: j.ref, PayloadBytes: len(j.job.Payload), Accepted: j.accepted, Attempts: j.attempts, Uncounted: j.uncounted,
+		JobRef: j.ref, PayloadBytes: len(j.job.Payload), Accepted: j.accepted, Attempts: j.attempts, Uncounted: j.uncounted, Deaths: j.deaths,
 		Schedule: protocol.Schedule{NotBefore: j.notBefore},
 	}
 }
@@ -161,6 +162,7 @@ func (s *store) apply(epoch queue.Epoch, batch queue.Batch) (queue.Result, error
 	for _, d := range batch.DeadLetters {
 		if j := s.held(d.JobRef); j != nil && j.status == queue.StatusStored {
 			j.status, j.attempts = queue.StatusDeadLettered, max(j.attempts, d.Attempts)
+			j.deaths++
 		}
 	}
 	for _, ref := range batch.Confirms {
