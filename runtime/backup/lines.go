@@ -33,6 +33,7 @@ type jobLine struct {
 	CancelRequested bool             `json:"cancelRequested,omitzero"`
 	Deaths          int              `json:"deaths,omitzero"`
 	EraseAtEnd      bool             `json:"eraseAtEnd,omitzero"`
+	Started         bool             `json:"started,omitzero"`
 	Checkpoint      []byte           `json:"checkpoint,omitempty"`
 	History         []attemptMember  `json:"history,omitempty"`
 
@@ -51,7 +52,7 @@ func newJobLine(r *queue.Record) *jobLine {
 		Submitter: r.Submitter, NotBefore: r.Schedule.NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
 		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, Place: r.Schedule.Place, Unique: r.Schedule.Unique,
 		CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
-		Deaths: r.Deaths, EraseAtEnd: r.EraseAtEnd,
+		Deaths: r.Deaths, EraseAtEnd: r.EraseAtEnd, Started: r.Started,
 		Type: r.Type, Worker: r.Worker, StartedAt: r.StartedAt.UTC(), EndedAt: r.EndedAt.UTC(), Forgotten: r.Forgotten,
 	}
 	for _, a := range r.History {
@@ -76,7 +77,7 @@ func (j *jobLine) record() (queue.Record, error) {
 			NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key, Place: j.Place, Unique: j.Unique,
 		},
 		Submitter: j.Submitter, CancelRequested: j.CancelRequested, Checkpoint: j.Checkpoint,
-		Deaths: j.Deaths, EraseAtEnd: j.EraseAtEnd,
+		Deaths: j.Deaths, EraseAtEnd: j.EraseAtEnd, Started: j.Started,
 		Type: j.Type, Worker: j.Worker, StartedAt: j.StartedAt, EndedAt: j.EndedAt, Forgotten: j.Forgotten,
 	}
 	for _, a := range j.History {

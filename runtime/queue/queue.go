@@ -83,6 +83,12 @@ type AttemptRecord struct {
 	Started bool
 }
 
+// Start sets or clears Row.Started of a stored job. The job's end clears it too. It needs a FeatureQueue.
+type Start struct {
+	JobRef
+	Started bool
+}
+
 // DeadLetterRequest moves a job to the dead letters. It is a no-op for a dead letter or a settled
 // job. A later Confirm still settles the job as confirmed, because it proves that a handler
 // finished.
@@ -104,6 +110,7 @@ type Batch struct {
 	Attempts    []AttemptRecord
 	History     []JobAttempt
 	Reschedules []Reschedule
+	Starts      []Start
 	Checkpoints []Checkpoint
 	DeadLetters []DeadLetterRequest
 	Confirms    []JobRef
@@ -124,7 +131,7 @@ type Batch struct {
 // Empty reports whether the batch would write nothing.
 func (b Batch) Empty() bool {
 	return len(b.Stores)+len(b.Accepts)+len(b.Attempts)+len(b.DeadLetters)+len(b.Confirms)+
-		len(b.History)+len(b.Reschedules)+len(b.Checkpoints)+len(b.Cancels) == 0 && b.Workers == nil
+		len(b.History)+len(b.Reschedules)+len(b.Starts)+len(b.Checkpoints)+len(b.Cancels) == 0 && b.Workers == nil
 }
 
 // Result answers a Batch: Stores in request order, and the cursor after it.

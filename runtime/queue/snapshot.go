@@ -57,6 +57,7 @@ type Record struct {
 	Checkpoint      []byte
 	Deaths          int
 	EraseAtEnd      bool
+	Started         bool
 
 	// Type is that of a settled job. Any other has it in its headers.
 	Type string
@@ -104,6 +105,8 @@ func (r *Record) Validate(previous, cursor int64) error {
 		return invalid("only a confirmed and acknowledged job can be forgotten")
 	case len(r.Type) > protocol.MaxKeyBytes || len(r.Worker) > protocol.MaxIDBytes:
 		return invalid("the type may have %d bytes and the worker %d", protocol.MaxKeyBytes, protocol.MaxIDBytes)
+	case r.Started && r.Status != StatusStored:
+		return invalid("only a stored job has a record of its start")
 	case r.CancelRequested && r.Status != StatusStored:
 		return invalid("only a stored job has a request to cancel it")
 	case r.Schedule.Place < 0 || r.Schedule.Place >= r.StoreSeq || r.Schedule.Place > 0 && r.Schedule.Key == "" && r.Schedule.Unique == 0:

@@ -105,6 +105,9 @@ func refsOf(b queue.Batch) []queue.JobRef {
 	for _, r := range b.Reschedules {
 		refs = append(refs, r.JobRef)
 	}
+	for _, r := range b.Starts {
+		refs = append(refs, r.JobRef)
+	}
 	for _, r := range b.Checkpoints {
 		refs = append(refs, r.JobRef)
 	}

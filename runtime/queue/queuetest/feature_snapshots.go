@@ -26,6 +26,9 @@ var features = []struct {
 	{"every option", func(f *fixture, id string) { f.storeWith(id, "ann", f.everyOption()) }},
 	{"a settled key", func(f *fixture, id string) { f.confirm(f.storeWith(id, "ann", f.everyOption())) }},
 	{"a request to cancel", func(f *fixture, id string) { f.apply(cancelOf(f.store(id)[0], false)) }},
+	{"a recorded start", func(f *fixture, id string) {
+		f.apply(queue.Batch{Starts: []queue.Start{{JobRef: f.store(id)[0], Started: true}}})
+	}},
 	{"a cancellation", func(f *fixture, id string) { f.apply(cancelOf(f.storeWith(id, "ann", protocol.Schedule{}), true)) }},
 	{"a checkpoint", func(f *fixture, id string) {
 		f.apply(queue.Batch{Checkpoints: []queue.Checkpoint{checkpointOf(f.store(id)[0], "half")}})

@@ -19,7 +19,7 @@ type basic struct{ queue.WorkQueue }
 
 func (q basic) Apply(ctx context.Context, epoch queue.Epoch, b queue.Batch) (queue.Result, error) {
 	scheduled := slices.ContainsFunc(b.Stores, func(r queue.StoreRequest) bool { return r.Schedule != nil })
-	if scheduled || b.Callbacks || len(b.History)+len(b.Reschedules)+len(b.Checkpoints)+len(b.Results)+len(b.Cancels) > 0 {
+	if scheduled || b.Callbacks || len(b.History)+len(b.Reschedules)+len(b.Starts)+len(b.Checkpoints)+len(b.Results)+len(b.Cancels) > 0 {
 		return queue.Result{}, fmt.Errorf("%w: the batch needs a queue.FeatureQueue", protocol.ErrInvalid)
 	}
 	return q.WorkQueue.Apply(ctx, epoch, b)

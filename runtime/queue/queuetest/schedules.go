@@ -50,6 +50,27 @@ var schedules = []scenario{
 		}
 		f.auditIs()
 	}},
+	{"a recorded start lasts until it is withdrawn or its job ends", func(f *fixture) {
+		refs := f.store("kept", "withdrawn", "dead", "done")
+		started := func() (flags []bool) {
+			for _, row := range f.reopen() {
+				flags = append(flags, row.Started)
+			}
+			return flags
+		}
+		f.confirm(refs[3])
+		var starts []queue.Start
+		for _, ref := range refs {
+			starts = append(starts, queue.Start{JobRef: ref, Started: true})
+		}
+		f.applyAcrossRestart(queue.Batch{Starts: starts})
+		f.equal("recorded", started(), []bool{true, true, true})
+		f.applyAcrossRestart(queue.Batch{Starts: []queue.Start{{JobRef: refs[1]}}})
+		f.deadLetter("lost", refs[2])
+		f.applyAcrossRestart(queue.Batch{Starts: starts[2:]})
+		f.equal("redriven", f.redrive(refs[2]).Started, false)
+		f.equal("afterwards", started(), []bool{true, false, false})
+	}},
 	{"running a job now is audited once", func(f *fixture) {
 		a, done := f.storeWith("a", "", f.everyOption()), f.store("done")[0]
 		f.confirm(done)

@@ -23,6 +23,7 @@ type Batch struct {
 	confirms     []queue.JobRef
 	history      []queue.JobAttempt
 	reschedules  []queue.Reschedule
+	starts       []queue.Start
 	checkpoints  []queue.Checkpoint
 	results      []queue.JobResult
 	cancels      []queue.Cancel
@@ -63,6 +64,7 @@ func Check(b queue.Batch) (Batch, error) {
 	checked.deadLetters = slices.Clone(b.DeadLetters)
 	checked.confirms = slices.Clone(b.Confirms)
 	checked.reschedules = slices.Clone(b.Reschedules)
+	checked.starts = slices.Clone(b.Starts)
 	checked.cancels = slices.Clone(b.Cancels)
 	return checked, nil
 }
@@ -85,6 +87,7 @@ func Borrow(b queue.Batch) (Batch, error) {
 	checked := Batch{
 		cursor: b.Cursor, borrowed: b.Stores, accepts: b.Accepts, attempts: b.Attempts, deadLetters: b.DeadLetters, confirms: b.Confirms,
 		reschedules: b.Reschedules, cancels: b.Cancels, callbacks: b.Callbacks, failureTasks: b.FailureTasks, workers: workers,
+		starts: b.Starts,
 	}
 	if err := checked.copyOutputs(&b); err != nil {
 		return Batch{}, err
@@ -153,7 +156,7 @@ func (b *Batch) submission(i int) submission {
 // size is the most ids that the batch can touch.
 func (b *Batch) size() int {
 	return b.submissions() + len(b.accepts) + len(b.attempts) + len(b.deadLetters) + len(b.confirms) +
-		len(b.history) + len(b.reschedules) + len(b.checkpoints) + len(b.cancels)
+		len(b.history) + len(b.reschedules) + len(b.starts) + len(b.checkpoints) + len(b.cancels)
 }
 
 // Workers are the incarnations to record, sorted and each once; nil means that the recorded ones stay.

@@ -23,6 +23,15 @@ func (p *planner) history(batch *Batch) error {
 	return nil
 }
 
+func (p *planner) starts(batch *Batch) error {
+	for _, s := range batch.starts {
+		if err := p.update("start", s.JobRef, func(e *Entry) bool { return e.setStarted(s.Started) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (p *planner) reschedules(batch *Batch, plan *Plan) error {
 	for _, r := range batch.reschedules {
 		if err := p.update("reschedule", r.JobRef, func(e *Entry) bool {

@@ -205,6 +205,7 @@ func (e *Entry) markDeadLetter(r queue.DeadLetterRequest, now time.Time) bool {
 	}
 	d := e.Details.Value()
 	d.CancelRequested = false
+	d.Started = false
 	d.Deaths++
 	e.Details = e.Details.replace(d)
 	return true
@@ -217,6 +218,17 @@ func (e *Entry) reschedule(notBefore time.Time) bool {
 		return false
 	}
 	d.Schedule.NotBefore = notBefore
+	e.Details = NewDetails(d)
+	return true
+}
+
+// setStarted records or withdraws the start of a stored entry, and reports whether that changed it.
+func (e *Entry) setStarted(started bool) bool {
+	d := e.Details.Value()
+	if e.Status != Stored || d.Started == started {
+		return false
+	}
+	d.Started = started
 	e.Details = NewDetails(d)
 	return true
 }

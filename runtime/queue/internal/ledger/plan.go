@@ -134,7 +134,7 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 			return Plan{}, err
 		}
 	}
-	if err := cmp.Or(p.history(batch), p.reschedules(batch, &plan), p.checkpoints(batch, &plan)); err != nil {
+	if err := cmp.Or(p.history(batch), p.reschedules(batch, &plan), p.starts(batch), p.checkpoints(batch, &plan)); err != nil {
 		return Plan{}, err
 	}
 	for _, r := range batch.deadLetters {
