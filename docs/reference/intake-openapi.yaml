@@ -837,6 +837,7 @@ paths:
                         concurrency: {type: integer, minimum: 1}
                         per: {type: string, description: 'The argument for each of whose values the concurrency counts.'}
                         startsPerSecond: {type: number}
+                        perDiffers: {type: boolean, description: 'The concurrency counts for the whole task, because the workers differ in per.'}
                         limits: {type: string, description: 'The fields above, as text for people.'}
                         running: {type: integer, minimum: 0}
                         waiting: {type: integer, minimum: 0, description: 'The due jobs that these limits or the suspension hold back.'}

@@ -17,6 +17,9 @@ type recoveryBarrier struct {
 	members *memberList
 
 	awaited map[string]struct{} // pod UIDs
+	// lockHolders are the awaited pods on which an abandoned handler holds a lock. Its job may have ended,
+	// so only the worker knows which lock, and no job starts until it has told.
+	lockHolders map[string]struct{}
 	// holders are the pods that were bound or awaited when the previous session ended.
 	holders map[string]struct{}
 	timer   *timer
@@ -45,7 +48,18 @@ func (r *recoveryBarrier) beginSession(now Now, listed []protocol.Incarnation, p
 			awaited[w.PodUID] = struct{}{}
 		}
 	}
-	if len(awaited) == 0 || r.jobs.backlog.Counts().Jobs == 0 {
+	r.lockHolders = map[string]struct{}{}
+	for uid := range awaited {
+		p := pods.get(uid)
+		unwritten := p != nil && p.holdsLocks
+		if unwritten || r.members.holdsLocks(uid) {
+			r.lockHolders[uid] = struct{}{}
+		}
+	}
+	if r.jobs.backlog.Counts().Jobs == 0 {
+		awaited = maps.Clone(r.lockHolders)
+	}
+	if len(awaited) == 0 {
 		return
 	}
 	r.awaited = awaited
@@ -85,6 +99,7 @@ func (r *recoveryBarrier) arrived(podUID string) {
 	if len(r.awaited) == 0 {
 		return
 	}
+	delete(r.lockHolders, podUID)
 	if delete(r.awaited, podUID); len(r.awaited) == 0 {
 		r.open()
 	}
@@ -107,6 +122,7 @@ func (r *recoveryBarrier) open() {
 		r.members.invalidate()
 	}
 	r.awaited = nil
+	r.lockHolders = nil
 	r.timers.stop(r.timer)
 	r.timers.stop(r.inProcessTimer)
 	r.jobs.backlog.Unhold()

@@ -74,6 +74,8 @@ type binding struct {
 	// it with its next registration.
 	heartbeat, deadline time.Duration
 
+	unsent []*job // see job.unsent, in the order of their worker sequences
+
 	framed bool
 	out    []protocol.Delivery // to be sent at the end of this step
 	above  []int64             // taken over in this step

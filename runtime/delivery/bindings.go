@@ -77,6 +77,7 @@ func (s *bindingSet) remove(now Now, b *binding, f fate) (unsettled []*job) {
 	}
 	s.inFlight -= len(unsettled)
 	b.bound, b.settling = 0, 0
+	b.unsent = nil
 	return unsettled
 }
 

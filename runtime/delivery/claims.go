@@ -104,6 +104,7 @@ func (r *recovery) resumeClaimed(b *binding, j *job, attempt int, beforeRedrive 
 		r.jobs.withdraw(j)
 		r.jobs.unload(j)
 		r.bindings.adopt(b, j)
+		r.settler.once.adopted(j)
 		r.adopted++
 	}
 }

@@ -3,7 +3,6 @@ package delivery
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
@@ -66,7 +65,8 @@ func (c *classifier) guardsOf(j *job, body protocol.Job, withValue bool) (schedu
 	case t.unclassified && !withValue || body.Payload == nil:
 		return t.id, 0
 	}
-	return t.id, protocol.HashKey(fmt.Sprintf("%d %s", t.id, protocol.CanonicalMember(body.Payload, t.Per)))
+	// The hash has no id in it, because a worker may repeat it to a later producer.
+	return t.id, protocol.HashKey(t.Name + "\x00" + t.Per + "\x00" + protocol.PerValue(body.Payload, t.Per))
 }
 
 // check classifies a job whose payload is in memory, and reports whether it already was.

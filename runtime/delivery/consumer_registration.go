@@ -68,6 +68,7 @@ func (c *Consumer) register(now Now) {
 	c.send(protocol.RegisterConsumer{
 		Version: protocol.Version, Nonce: r.nonce, Incarnation: c.inc, Window: c.cfg.Window, Claims: c.claims(), Epoch: epoch, Queue: queue,
 		Watermark: r.watermark, MaxPayloadBytes: c.maxPayload(), Level: protocol.Level, Tasks: c.group.tasks,
+		Abandoned: c.abandonedHandlers(),
 	})
 	c.timers.set(r.timer, now+c.jitter(r.retryWait))
 	r.retryWait = slower(r.retryWait)

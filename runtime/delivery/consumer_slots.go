@@ -50,6 +50,21 @@ func (c *Consumer) hung() (n int) {
 	return n
 }
 
+// abandonedHandlers lists what hung counts, for a registration.
+func (c *Consumer) abandonedHandlers() (handlers []protocol.AbandonedHandler) {
+	for _, r := range c.running.ordered() {
+		if r.consumer != c || !r.abandoned || r.orphan {
+			continue
+		}
+		h := protocol.AbandonedHandler{StoreSeq: r.identity.storeSeq}
+		if r.locks != nil {
+			h.Locks = *r.locks
+		}
+		handlers = append(handlers, h)
+	}
+	return handlers[:min(len(handlers), protocol.MaxFlowControlWindow)]
+}
+
 // markOverdue notes that an abandoned handler has not answered within its grace period.
 func (c *Consumer) markOverdue(r *run) {
 	r.overdue = true

@@ -27,11 +27,13 @@ type Controller struct {
 	barrier    *recoveryBarrier
 	table      *taskTable
 	limiter    *taskLimiter
+	hung       *hungHandlers
 	classifier *classifier
 	regression *regressionGuard
 	breakers   *breakers
 	bindings   *bindingSet
 	fetcher    *fetcher
+	once       *onceGuard
 	dispatcher *dispatcher
 	settler    *settler
 	recovery   *recovery
@@ -62,24 +64,26 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	c.barrier = newRecoveryBarrier(e, c.jobs, c.members)
 	c.table = &taskTable{}
 	c.limiter = &taskLimiter{env: e, jobs: c.jobs, barrier: c.barrier, byName: map[string]*limitedTask{}, rateTimer: newDeadline()}
+	c.hung = &hungHandlers{env: e, jobs: c.jobs, pacer: c.pacer, members: c.members, limiter: c.limiter}
 	c.classifier = &classifier{env: e, jobs: c.jobs, roster: c.roster, barrier: c.barrier, limiter: c.limiter, wake: newDeadline()}
 	c.regression = &regressionGuard{env: e, members: c.members, tickets: c.tickets}
-	c.breakers = newBreakers(e, c.jobs, c.pacer, c.roster)
+	c.breakers = newBreakers(e, c.jobs, c.pacer, c.hung, c.roster)
 	c.bindings = &bindingSet{
 		env: e, jobs: c.jobs, roster: c.roster, pacer: c.pacer, breakers: c.breakers, pods: c.pods, members: c.members,
 		tickets: c.tickets, ownership: c.ownership, table: c.table,
 	}
 	c.fetcher = newFetcher(e, c.jobs, c.writes, c.members, c.bindings)
+	c.once = &onceGuard{env: e, jobs: c.jobs, writes: c.writes, barrier: c.barrier, table: c.table, bindings: c.bindings}
 	c.dispatcher = &dispatcher{
 		env: e, jobs: c.jobs, roster: c.roster, breakers: c.breakers, bindings: c.bindings,
 		pacer: c.pacer, barrier: c.barrier, enabled: true, recallTimer: newDeadline(), rateTimer: newDeadline(),
-		limiter: c.limiter, classifier: c.classifier,
+		limiter: c.limiter, classifier: c.classifier, once: c.once,
 	}
 	c.settler = &settler{
 		env: e, jobs: c.jobs, writes: c.writes, intake: c.intake, breakers: c.breakers,
 		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer, causes: c.causes,
 		barrier: c.barrier, replacing: map[*job]*replacement{}, replacedLetters: map[int64]*replacement{},
-		formerLetters: map[int64]bool{}, limiter: c.limiter,
+		formerLetters: map[int64]bool{}, limiter: c.limiter, hung: c.hung, once: c.once,
 	}
 	c.intake.beginReplacement = c.settler.beginReplacement
 	c.recovery = &recovery{
@@ -202,8 +206,9 @@ func (c *Controller) pump(now Now) {
 	if c.phase == PhaseRunning {
 		if len(c.barrier.awaited) == 0 {
 			c.settler.endUnclaimed()
-			c.pacer.releaseHung()
+			c.hung.releaseEnded()
 		}
+		c.settler.sendRecorded(now)
 		c.jobs.releaseWithheld(now, c.breakers.policy)
 		c.jobs.releaseDelayed(now)
 		c.expire()
@@ -215,6 +220,7 @@ func (c *Controller) pump(now Now) {
 		c.dispatcher.dispatch(now)
 		c.dispatcher.dispatchSamples(now)
 		c.dispatcher.recall(now)
+		c.settler.endSpent()
 		c.fetcher.prefetch(c.roster.len(), c.dispatcher.payloadsWanted())
 		c.write()
 		if c.intake.wantsCredit() {
@@ -230,12 +236,14 @@ func (c *Controller) pump(now Now) {
 
 // limitTasks applies the latest table of tasks, and tells the backlog which tasks may start a job.
 func (c *Controller) limitTasks(now Now) {
-	if c.table.changed {
-		c.table.merge(c.limiter.hasJobs)
+	if c.table.outdated() || c.hung.changed {
+		c.hung.changed = false
+		c.table.merge(c.limiter.hasJobs, c.hung)
 		c.failureTasks = failureTasksOf(c.table.merged)
 		if c.limiter.update(c.table) {
 			c.classifier.restart()
 		}
+		c.hung.followTasks()
 	}
 	c.classifier.advance(now)
 	c.limiter.refresh(now)

@@ -16,7 +16,9 @@
 //   - roster keeps the live bindings in the order of their turns, with their free demand;
 //   - breakers reports outcomes to the failure policy, and limits each worker's demand to what that admits;
 //   - taskTable merges the tasks that workers declare, and taskLimiter applies their limits;
+//   - hungHandlers counts the handlers that run on after their timeout against the limits;
 //   - classifier finds the limited task of each job;
+//   - onceGuard records the start of a job with one attempt before it is sent;
 //   - dispatcher matches jobs with workers;
 //   - bindingSet keeps each worker's jobs and frames its deliveries;
 //   - tickets signs each delivery, so that its worker can claim the job later;

@@ -72,6 +72,7 @@ func drainedSettlement(m protocol.Settlement) protocol.Settlement {
 	reason := "the worker's drain cut the job off"
 	if m.Outcome == protocol.Delayed {
 		reason = "the job was handed back during its worker's drain"
+		m.AskedDelay = true
 	}
 	if m.Reason != "" {
 		reason += ": " + m.Reason

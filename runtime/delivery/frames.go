@@ -17,20 +17,26 @@ func (s *bindingSet) mark(b *binding) {
 
 // frame adds a delivery to what the binding is sent in this step.
 func (s *bindingSet) frame(j *job, body protocol.Job) {
-	if s.ownership.expired(s.now) {
-		return // only a resend comes this far, and its worker asks again
+	if s.ownership.expired(s.now) || j.unsent {
+		return // the worker asks again, or gets the job when its record is written
 	}
 	b := j.binding
-	b.out = append(b.out, protocol.Delivery{
-		WorkerSeq: j.workerSeq, StoreSeq: j.Seq, Attempt: j.attempt(), Redelivered: j.redelivered, Job: j.withCheckpoint(body),
-		Ticket: s.ticket(b, j), MaxResultBytes: s.resultLimit(), StartWithin: s.ownership.limitStart(s.startWithin(j)),
-		LastAttempt: s.cfg.MaxAttempts > 0 && j.attempt() >= s.cfg.MaxAttempts, History: s.historySettings(), Limited: j.limited,
-	})
-	if j.Expires != 0 {
-		b.out[len(b.out)-1].Expires = time.Unix(0, j.Expires).UTC()
-	}
+	b.out = append(b.out, s.delivery(j, body))
 	s.repeatCancels(b) // a worker ignores the cancellation of a delivery that it has missed
 	s.mark(b)
+}
+
+func (s *bindingSet) delivery(j *job, body protocol.Job) protocol.Delivery {
+	d := protocol.Delivery{
+		WorkerSeq: j.workerSeq, StoreSeq: j.Seq, Attempt: j.attempt(), Redelivered: j.redelivered, Job: j.withCheckpoint(body),
+		Ticket: s.ticket(j.binding, j), MaxResultBytes: s.resultLimit(), StartWithin: s.ownership.limitStart(s.startWithin(j)),
+		LastAttempt: s.cfg.MaxAttempts > 0 && j.attempt() >= s.cfg.MaxAttempts, History: s.historySettings(), Limited: j.limited,
+		Applied: j.applied, Locks: j.locks,
+	}
+	if j.Expires != 0 {
+		d.Expires = time.Unix(0, j.Expires).UTC()
+	}
+	return d
 }
 
 // flush sends what each binding has gathered in this step: first the settlements that were taken

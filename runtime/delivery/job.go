@@ -29,11 +29,13 @@ type job struct {
 	reason    string
 	history   *failureHistory // nil until a try fails
 	unwritten *unwritten      // nil for most jobs
+	locks     *protocol.Locks // of the latest dispatch
 
 	headerBytes  int32 // while it is loaded, if memory is bounded
 	chargedBytes int32 // its part of binding.bytes
 
 	resendIndex int32 // 1 + its index in fetcher.resends, 0 outside
+	applied     protocol.Applied
 	place       place
 	cancel      cancelState
 	trial       failures.Trial // of the current delivery
@@ -44,6 +46,8 @@ type job struct {
 	answered    bool // the worker has settled the latest delivery
 	earlierTry  bool // a claimed try is from before a redrive
 	limited     bool // see protocol.Delivery
+	once        bool // the latest delivery has made the record of its start; see onceGuard
+	unsent      bool // bound, and its delivery waits for such a record
 	redelivered bool // the current delivery is not the first
 	handedBack  bool // a worker has returned one of those deliveries
 	dirty       bool // its counters or unwritten parts wait for a batch

@@ -23,6 +23,8 @@ type jobTable struct {
 	memory int64 // bytes of payloads, checkpoints and headerBytes
 	// headerBytes is the part of memory that countHeaders has added.
 	headerBytes int64
+	// startedOnce has the sequences of the jobs with queue.Row.Started, as soon as that is to be written.
+	startedOnce map[int64]bool
 	// backedOff counts the jobs of byID that have been in a back-off.
 	backedOff int
 
@@ -72,6 +74,7 @@ func (t *jobTable) reset(deadLetters int64) map[string]*job {
 	t.backlog = backlog.New(func() *job { return new(job) })
 	t.configure()
 	t.byID = make(map[string]*job, len(before))
+	t.startedOnce = map[int64]bool{}
 	t.memory = 0
 	t.headerBytes = 0
 	t.deadLetters = deadLetters

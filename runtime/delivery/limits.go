@@ -24,9 +24,9 @@ func (d *dispatcher) limitReached(now Now) waits.Reason {
 	switch limit := d.cfg.MaxConcurrency; {
 	case d.bindings.ownership.expired(now):
 		return waits.Ownership
-	case limit > 0 && len(d.barrier.awaited) > 0:
+	case limit > 0 && len(d.barrier.awaited) > 0, len(d.barrier.lockHolders) > 0:
 		return waits.Recovery
-	case limit > 0 && d.bindings.inFlight+d.pacer.hungSlots() >= limit:
+	case limit > 0 && d.bindings.inFlight+d.breakers.hung.slots() >= limit:
 		return waits.Concurrency
 	case d.cfg.StartsPerSecond > 0 && now < d.nextStart():
 		return waits.Rate
@@ -41,7 +41,7 @@ func (d *dispatcher) mayStart(now Now) bool {
 		return false
 	}
 	if !d.flowLimited() {
-		return true
+		return len(d.barrier.lockHolders) == 0
 	}
 	switch d.limitReached(now) {
 	case waits.Slot:

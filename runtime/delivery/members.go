@@ -3,6 +3,7 @@ package delivery
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -20,18 +21,45 @@ type memberList struct {
 	retryAt *timer
 }
 
-// inProcessBoot is listed as the boot nonce of a worker in the producer's process. No release reads
-// more from a listed nonce than that it has changed, so every queue can store the mark.
-const inProcessBoot = "in-process"
+// These marks are listed in place of a worker's boot nonce. No release reads more from a listed nonce
+// than that it has changed, so every queue can store them.
+const (
+	// inProcessBoot marks a worker in the producer's process.
+	inProcessBoot = "in-process"
+	// lockHolderSuffix marks a worker on which an abandoned handler holds a lock.
+	lockHolderSuffix = "+locks"
+)
 
 func (p *pod) listedBoot() string {
+	boot := p.boot
 	if p.worker.InProcess {
-		return inProcessBoot
+		boot = inProcessBoot
 	}
-	return p.boot
+	if p.holdsLocks {
+		return boot[:min(len(boot), len(inProcessBoot))] + lockHolderSuffix // a nonce may have no room for more
+	}
+	return boot
 }
 
-func (m *memberList) inProcess(uid string) bool { return m.listed[uid] == inProcessBoot }
+func (m *memberList) inProcess(uid string) bool {
+	return strings.TrimSuffix(m.listed[uid], lockHolderSuffix) == inProcessBoot
+}
+
+func (m *memberList) holdsLocks(uid string) bool {
+	return strings.HasSuffix(m.listed[uid], lockHolderSuffix)
+}
+
+// markLockHolder lets the mark go with the next write, which is no later than that of the job's end.
+func (m *memberList) markLockHolder(p *pod) {
+	m.changed = m.changed || !p.holdsLocks
+	p.holdsLocks = true
+}
+
+// unmarkLockHolder writes at once, because an outdated mark would hold up the next producer.
+func (m *memberList) unmarkLockHolder(p *pod) {
+	m.urgent = m.urgent || p.holdsLocks
+	p.holdsLocks = false
+}
 
 // loaded takes over the list that the queue has.
 func (m *memberList) loaded(known []protocol.Incarnation) {

@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
@@ -22,7 +21,6 @@ type pacer struct {
 	unprefetched int
 	// meanRun is the moving average of how long a job takes a slot, or 0 before the first has ended.
 	meanRun time.Duration
-	hung    []hungAttempts
 	shares  failures.Shares
 
 	// untilUnpaced is how many short jobs in a row end the pacing that a long job has started.
@@ -52,22 +50,6 @@ func (p *pacer) detectLongJobs(now Now, r *roster) {
 		}
 		b.startedAtCheck = b.started
 	}
-}
-
-// hungAttempts are the abandoned attempts that may still run on one pod. They count against the
-// limits until the pod reports none, because it does not say which of them has ended.
-type hungAttempts struct {
-	restarts bool // the worker has asked for a restart, or has lost its binding
-	pod      *pod
-	attempts []hungAttempt
-}
-
-type hungAttempt struct {
-	key    protocol.KeyHash
-	guards schedule.Guards
-	seq    int64
-	// graceEnds is when no one waits for its success any more.
-	graceEnds Now
 }
 
 // paceWindow is how much work a worker may prefetch. It is below recallAfter.
@@ -149,17 +131,6 @@ func (b *binding) waitingJobs(limit int) (oldest *job, n int) {
 // attemptEnded learns from a settlement.
 func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement) {
 	recordExecution(now, b.health().Revision(), j, m)
-	// A limit may be set while the handler still hangs.
-	if m.Outcome == protocol.Abandoned && b.reported.Hung > 0 {
-		i := slices.IndexFunc(p.hung, func(h hungAttempts) bool { return h.pod == b.pod })
-		if i < 0 {
-			i = len(p.hung)
-			p.hung = append(p.hung, hungAttempts{pod: b.pod})
-		}
-		p.hung[i].attempts = append(p.hung[i].attempts, hungAttempt{key: j.Key, guards: j.Guards, seq: j.Seq, graceEnds: now + maxHangGrace})
-		p.jobs.backlog.OccupyLimits(j.Key, j.Guards)
-		p.shares.AddAbandoned(now, j.Key, 1)
-	}
 	if !p.active() || m.Outcome == protocol.HandedBack {
 		return
 	}
@@ -174,65 +145,6 @@ func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement
 		p.untilUnpaced = max(0, p.untilUnpaced-1)
 		p.shares.FinishedShort(now, j.Key)
 	}
-}
-
-// releaseHung frees the limits that abandoned attempts no longer use. Call it when no worker is awaited.
-func (p *pacer) releaseHung() {
-	if len(p.hung) == 0 {
-		return
-	}
-	for i, h := range p.hung {
-		if b := h.pod.binding; b == nil || b.reported.Total == 0 || b.reported.RestartWanted {
-			p.hung[i].restarts = true
-		}
-	}
-	p.hung = slices.DeleteFunc(p.hung, func(h hungAttempts) bool {
-		// A new binding has not reported its slots yet.
-		if b := h.pod.binding; b != nil && (b.reported.Hung > 0 || b.reported.Total == 0) {
-			return false
-		}
-		for _, a := range h.attempts {
-			if !h.restarts {
-				p.jobs.backlog.Keys().RecordStop(a.key)
-			}
-			p.jobs.backlog.VacateLimits(a.key, a.guards)
-			p.shares.AddAbandoned(p.now, a.key, -1)
-		}
-		return true
-	})
-}
-
-// beginSession counts the abandoned attempts in the backlog that a load has made.
-func (p *pacer) beginSession() {
-	for _, h := range p.hung {
-		for _, a := range h.attempts {
-			p.jobs.backlog.OccupyLimits(a.key, a.guards)
-		}
-	}
-}
-
-// hungSlots returns the most abandoned attempts that may still run.
-func (p *pacer) hungSlots() (n int) {
-	for _, h := range p.hung {
-		if b := h.pod.binding; b != nil && b.reported.Total > 0 {
-			n += min(len(h.attempts), b.reported.Hung)
-		} else {
-			n += len(h.attempts)
-		}
-	}
-	return n
-}
-
-// MaySucceedLate lists the jobs whose abandoned handler still runs, for at most a minute after its timeout.
-func (c *Controller) MaySucceedLate(now Now) (seqs []int64) {
-	for _, h := range c.pacer.hung {
-		for _, a := range h.attempts {
-			if now < a.graceEnds {
-				seqs = append(seqs, a.seq)
-			}
-		}
-	}
-	return seqs
 }
 
 // tooLate is the startWithin of a job that has expired.

@@ -23,7 +23,7 @@ const (
 // accepts reports whether j may be given to b.
 func (d *dispatcher) accepts(b *binding, j *job) bool {
 	switch policy := d.breakers.policy; {
-	case !b.receives(j):
+	case !b.receives(j), d.once.needsFreeSlot(j) && !b.hasFreeSlot():
 		return false
 	case j.history != nil:
 		return policy.Accepts(d.now, b.health(), j.try(), d.idleTime())

@@ -10,6 +10,8 @@ import (
 
 // pod is what outlives a binding: which incarnations of a pod are over, and how it behaved.
 type pod struct {
+	holdsLocks bool // see lockHolderSuffix
+
 	uid        string
 	number     uint64 // counts pods; never reused
 	worker     Worker // as it registered last

@@ -39,6 +39,9 @@ func (r *recovery) restore(now Now, rows *PackedRows, state queue.State, alone b
 	r.jobs.backlog.RestorePacked(&rows.packed)
 	r.jobs.backlog.RestoreIndexed(rows.indexed)
 	r.jobs.ordered = r.jobs.ordered || rows.options.ordered
+	for _, seq := range rows.started {
+		r.jobs.setStarted(seq, true)
+	}
 	for _, row := range whole {
 		r.restoreRow(before[row.id], row, alone)
 	}
@@ -76,6 +79,9 @@ func (r *recovery) restoreRow(j *job, row wholeRow, alone bool) {
 		j.dispatched = old.dispatched
 		j.last = old.last
 		r.jobs.backlog.SetNotBefore(j, row.notBefore)
+	}
+	if u := j.unwritten; u != nil && u.started != nil {
+		r.jobs.setStarted(j.Seq, *u.started)
 	}
 	j.Retrying = j.Retrying || row.Retrying
 	if j.Guards.Task != row.Guards.Task {

@@ -124,8 +124,9 @@ func (ws *workerStreams) reregister(now Now, w *workerConn, b *binding, m protoc
 
 // acknowledge takes the tasks and the claims in, and answers the registration.
 func (ws *workerStreams) acknowledge(now Now, b *binding, m protocol.RegisterConsumer) {
-	ws.bindings.table.announce(b, m.Tasks)
 	b.draining = b.draining || b.conn.terminating
+	ws.bindings.table.announce(b, m.Tasks)
+	ws.settler.hung.restore(b.pod, m.Abandoned)
 	ws.bindings.ownership.recallFrom(now, b) // the answer lets the worker start what it has prefetched
 	adopted, ended := ws.recovery.claims(now, b, m.Claims)
 	ws.bindings.refresh(now, b)

@@ -14,6 +14,8 @@ const uncountedFactor = 5
 // waits, because it may be what kills the workers (G-X02).
 const immediateRetries = 1
 
+const reasonLostUnreported = "the worker was lost before it reported whether the job had started"
+
 // unbind ends a binding and puts its unsettled jobs back (G-103).
 func (s *settler) unbind(now Now, b *binding, f fate) {
 	for _, j := range s.bindings.remove(now, b, f) {
@@ -28,6 +30,10 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 		j.last = p.number
 	}
 	s.fetcher.cancelResend(j)
+	if j.unsent {
+		j.unsent = false
+		s.once.giveBack(j)
+	}
 	j.mayHaveRun = true // the report of its start may be what is missing
 	switch {
 	case f == kept && j.cancel != notCancelled:
@@ -37,17 +43,20 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 	case started && p.terminating && j.cancel == notCancelled:
 		j.reason = "the worker's drain cut the job off: the worker was lost"
 		s.recordAttempt(now, j, p, protocol.Settlement{Outcome: protocol.Delayed, Reason: j.reason})
-		s.drained(now, j, 0)
+		s.drained(now, j, p, 0)
 	case started:
 		j.reason = "the worker was lost while it ran the job"
 		s.crashed(now, j, p)
 	case j.cancel != notCancelled:
 		s.endCancelled(j)
+	case s.once.usedUp(j):
+		j.reason = reasonLostUnreported
+		s.crashed(now, j, p)
 	case int(j.Uncounted) < 2*immediateRetries:
 		j.Uncounted++
 		s.jobs.requeue(j)
 	default:
-		j.reason = "the worker was lost before it reported whether the job had started"
+		j.reason = reasonLostUnreported
 		s.retryUncounted(now, j, s.jobBackoff(int(j.Uncounted)-immediateRetries))
 	}
 }
@@ -72,8 +81,14 @@ func (s *settler) crashed(now Now, j *job, p *pod) {
 }
 
 // drained puts back a job whose try a drain has ended. It has started, so it no longer expires,
-// unless retries do.
-func (s *settler) drained(now Now, j *job, wait time.Duration) {
+// unless retries do. A job that may start only once becomes a dead letter instead.
+func (s *settler) drained(now Now, j *job, p *pod, wait time.Duration) {
+	if s.once.usedUp(j) {
+		s.recordFailure(now, j, p)
+		s.failed(now, j, s.backoffRange(nil))
+		s.reportFailure(j)
+		return
+	}
 	if !s.cfg.ExpireRetries {
 		j.Expires = 0
 		j.drained = true

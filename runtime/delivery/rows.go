@@ -24,6 +24,7 @@ type PackedRows struct {
 	// cancelled are the rows with CancelRequested.
 	cancelled []queue.JobRef
 	lives     lives
+	started   []int64 // the sequences of the rows with Started
 
 	expireRetries bool
 
@@ -96,6 +97,9 @@ func (r *PackedRows) Add(row queue.Row) {
 	}
 	if row.CancelRequested {
 		r.cancelled = append(r.cancelled, row.JobRef)
+	}
+	if row.Started {
+		r.started = append(r.started, row.StoreSeq)
 	}
 	r.last = row.StoreSeq
 }

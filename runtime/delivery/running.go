@@ -31,7 +31,8 @@ type run struct {
 	messageID      string
 	identity       identity
 	basis          claimBasis // of the latest delivery of the job
-	entry          *entry     // the delivery that its outcome settles; nil when that is gone
+	locks          *protocol.Locks
+	entry          *entry // the delivery that its outcome settles; nil when that is gone
 	abandoned      bool
 	overdue        bool
 	orphan         bool
@@ -120,6 +121,7 @@ func (c *Consumer) start(now Now, e *entry) {
 	d := e.delivery
 	r.startedAt = now
 	r.maxResultBytes = d.MaxResultBytes
+	r.locks = d.Locks
 	c.attach(e, r)
 	c.sub.started = max(c.sub.started, d.WorkerSeq)
 	c.counts.started++

@@ -36,11 +36,11 @@ func (c *Controller) loaded(now Now, ev Loaded) {
 	c.members.loaded(ev.State.Workers)
 	c.fetcher.beginSession()
 	c.recovery.restore(now, rows, ev.State, alone)
-	c.table.merged = rows.table
+	c.table.setMerged(rows.table)
 	c.table.changed = true
 	c.limiter.beginSession(rows.numbering)
 	c.classifier.beginSession()
-	c.pacer.beginSession()
+	c.hung.beginSession()
 	c.barrier.beginSession(now, ev.State.Workers, c.pods)
 	c.intake.beginSession()
 	c.streams.answerWaiting(now)

@@ -23,6 +23,8 @@ type settler struct {
 	causes   *causeWaiter
 	barrier  *recoveryBarrier
 	limiter  *taskLimiter
+	hung     *hungHandlers
+	once     *onceGuard
 
 	settling int // jobs whose end is not durable yet
 
@@ -60,6 +62,10 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.drop("settlement-mismatch")
 		return
 	}
+	if j.unsent {
+		s.drop("settlement-mismatch") // the worker cannot have the job
+		return
+	}
 	if j.place != bound {
 		s.drop("settlement-repeated") // it is on its way to the queue
 		return
@@ -71,6 +77,9 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	s.bindings.unassign(j)
 	j.answered = true
 	s.pacer.attemptEnded(now, b, j, &m)
+	if m.Outcome == protocol.Abandoned {
+		s.hung.abandoned(b, j)
+	}
 	s.fetcher.cancelResend(j)
 	if m.Outcome == protocol.Abandoned && j.cancel == notCancelled {
 		s.abandoned++
@@ -108,6 +117,9 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	if m.AskedReplacement && !s.breakers.policy.BlamesWorker(now, b.health()) {
 		charge = failures.Counted
 	}
+	if s.once.applies(j) {
+		charge = failures.Counted
+	}
 	switch m.Outcome {
 	case protocol.Confirmed:
 		s.keepResult(j, m.Output, m.Reason)
@@ -125,14 +137,18 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.failed(now, j, s.backoffRange(m.Backoff))
 	case protocol.Delayed:
 		s.bindings.release(b, j)
+		if cutOff := m.Drained && !m.AskedDelay; !cutOff {
+			s.once.giveBack(j)
+		}
 		if m.Drained {
-			s.drained(now, j, min(m.RetryAfter, protocol.MaxRetryAfter))
+			s.drained(now, j, b.pod, min(m.RetryAfter, protocol.MaxRetryAfter))
 			return
 		}
 		s.postpone(now, j, m.RetryAfter)
 	case protocol.HandedBack:
 		s.handedBack++
 		j.handedBack = true
+		s.once.giveBack(j)
 		s.bindings.release(b, j)
 		s.takeBack(now, j, m.WorkerSeq <= b.started)
 	}
@@ -189,7 +205,7 @@ func (s *settler) end(j *job, dead bool) {
 
 // onLastAttempt reports whether the failure that was just recorded ends the job if it is counted.
 func (s *settler) onLastAttempt(j *job) bool {
-	limit := s.breakers.policy.MaxAttempts(&j.history.Job)
+	limit := stricter(s.breakers.policy.MaxAttempts(&j.history.Job), s.once.table.attemptsOf(j))
 	return limit > 0 && j.attempt() >= limit
 }
 
@@ -257,6 +273,7 @@ func (s *settler) ended(now Now, j *job) {
 	s.settling--
 	s.bindings.releaseSettling(now, j)
 	s.jobs.forget(j)
+	s.jobs.setStarted(j.Seq, false)
 	s.writes.discard(j)
 	s.delays.jobEnded(j)
 	switch {

@@ -26,12 +26,12 @@ func (d *dispatcher) limitStall() string {
 	waiting := d.jobs.backlog.Waits()
 	busy := d.bindings.inFlight > 0
 	waitsForSlot := waiting[waits.Recovery] == 0 && waiting[waits.Slot] > 0
-	handlersHang := len(d.pacer.hung) > 0
+	handlersHang := len(d.breakers.hung.pods) > 0
 	if busy || !waitsForSlot || !handlersHang || d.limitReached(d.now) != waits.Concurrency {
 		return ""
 	}
 	return fmt.Sprintf("jobs wait for a limit that an abandoned handler on %s uses until it answers or its app restarts",
-		d.pacer.hung[0].pod.worker.PodName)
+		d.breakers.hung.pods[0].worker.PodName)
 }
 
 // creditStall explains a flow without a backlog whose workers' demand is used by jobs that cannot start.

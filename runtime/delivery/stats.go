@@ -152,7 +152,9 @@ type Stats struct {
 // LimitedTask describes a task that has a limit or is suspended.
 type LimitedTask struct {
 	protocol.Task
-	Suspended bool
+	// PerDiffers says that Per is empty because the workers declare different ones.
+	PerDiffers bool
+	Suspended  bool
 	// Running counts the jobs that workers hold, and the abandoned handlers.
 	Running int
 	// Waits counts the due jobs that the task's own limits or its suspension hold back.

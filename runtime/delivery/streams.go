@@ -106,10 +106,15 @@ func (ws *workerStreams) workerTerminating(now Now, podUID string) {
 		}
 		w.terminating = true
 		if b := w.binding; b != nil {
-			b.draining = true
-			ws.bindings.refresh(now, b)
+			ws.drain(now, b)
 		}
 	}
+}
+
+func (ws *workerStreams) drain(now Now, b *binding) {
+	b.draining = true
+	ws.bindings.table.announce(b, b.tasks.table)
+	ws.bindings.refresh(now, b)
 }
 
 func (ws *workerStreams) workerMessage(now Now, ev WorkerMessage) {
@@ -133,8 +138,7 @@ func (ws *workerStreams) workerMessage(now Now, ev WorkerMessage) {
 		}
 	case protocol.Drain:
 		if b := ws.authorise(now, w, m.BindingRef); b != nil {
-			b.draining = true
-			ws.bindings.refresh(now, b)
+			ws.drain(now, b)
 		}
 	case protocol.JobReport:
 		if m.Validate() != nil {

@@ -30,6 +30,9 @@ type limitedTask struct {
 	protocol.Task
 	id        schedule.TaskID
 	suspended bool
+	// nameHash and perHash are those of protocol.Locks.
+	nameHash, perHash protocol.KeyHash
+	perDiffers        bool // see LimitedTask
 	// unclassified is set while some of the task's jobs may lack their Guards; see classifier.
 	unclassified bool
 
@@ -79,6 +82,8 @@ func (l *taskLimiter) beginSession(numbering []protocol.Task) {
 
 func (l *taskLimiter) enter(task protocol.Task, id schedule.TaskID) *limitedTask {
 	t := &limitedTask{Task: task, id: id, slots: 1, idleAt: l.now}
+	t.nameHash = protocol.HashKey(task.Name)
+	t.perHash = protocol.HashKey(task.Per)
 	l.byID[id-1] = t
 	l.byName[task.Name] = t
 	return t
@@ -97,6 +102,7 @@ func (l *taskLimiter) update(table *taskTable) (renumbered bool) {
 		}
 		t.Task = task
 		t.suspended = slices.Contains(table.suspended, task.Name)
+		t.perDiffers = table.perDiffers[task.Name]
 		l.byName[task.Name] = t
 	}
 	for i, t := range l.byID {
@@ -250,7 +256,7 @@ func (l *taskLimiter) stats() (tasks []LimitedTask) {
 	index := l.jobs.backlog.Keys()
 	for _, t := range l.byName {
 		counts := index.TaskStats(t.id)
-		s := LimitedTask{Task: t.Task, Suspended: t.suspended, Running: counts.Running, Waits: index.TaskWaits(t.id)}
+		s := LimitedTask{Task: t.Task, Suspended: t.suspended, PerDiffers: t.perDiffers, Running: counts.Running, Waits: index.TaskWaits(t.id)}
 		if id := index.NextOfTask(t.id); counts.Runnable > 0 && id != 0 {
 			next := index.Job(id)
 			s.NextStoreSeq = next.Seq

@@ -1,9 +1,12 @@
 package delivery
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -14,28 +17,59 @@ type taskTable struct {
 	merged        *protocol.TaskTable // nil until a worker has announced a table, or one was loaded
 	suspended     []string
 	changed       bool // since the latest merge
+
+	// These follow from the latest merge.
+	perDiffers map[string]bool
+	attempts   map[schedule.TypeHash]int
+	outgoing   []outgoingPer
 }
 
-// announcement is a table, or nil, with the number of bindings that have it.
+// announcement is a table, or nil, with the bindings that have it.
 type announcement struct {
 	table    *protocol.TaskTable
+	options  map[string]protocol.Applied // of the tasks that have any
 	bindings int
+	draining []*binding
 }
 
-// announce replaces the table of a binding. It is nil for a worker that has announced none.
+// outgoingPer is a task whose Per holds only because a draining worker still runs one of its jobs.
+type outgoingPer struct {
+	binding *binding
+	task    schedule.TypeHash
+}
+
+func newAnnouncement(table *protocol.TaskTable) *announcement {
+	a := &announcement{table: table, options: map[string]protocol.Applied{}}
+	for _, task := range table.All() {
+		if options := task.Options(); options != protocol.AppliedKnown {
+			a.options[task.Name] = options
+		}
+	}
+	return a
+}
+
+// takesJobs reports whether a worker with the table can be given a job.
+func (a *announcement) takesJobs() bool { return a.bindings > len(a.draining) }
+
+// announce replaces the table of a binding, and notes whether it drains. The table is nil for a worker
+// that has announced none.
 func (t *taskTable) announce(b *binding, table *protocol.TaskTable) {
-	if b.tasks != nil && b.tasks.table.Equal(table) {
+	if b.tasks != nil && b.tasks.table.Equal(table) && slices.Contains(b.tasks.draining, b) == b.draining {
 		return
 	}
-	t.withdraw(b)
 	i := slices.IndexFunc(t.announcements, func(a *announcement) bool { return a.table.Equal(table) })
 	if i < 0 {
 		i = len(t.announcements)
-		t.announcements = append(t.announcements, &announcement{table: table})
-		t.changed = true
+		t.announcements = append(t.announcements, newAnnouncement(table))
 	}
-	b.tasks = t.announcements[i]
-	b.tasks.bindings++
+	a := t.announcements[i]
+	t.changed = t.changed || b.draining || !a.takesJobs()
+	a.bindings++ // first, so that withdraw leaves the announcement in its place
+	t.withdraw(b)
+	b.tasks = a
+	if b.draining {
+		a.draining = append(a.draining, b)
+	}
 }
 
 func (t *taskTable) withdraw(b *binding) {
@@ -45,9 +79,10 @@ func (t *taskTable) withdraw(b *binding) {
 	}
 	b.tasks = nil
 	a.bindings--
+	a.draining = slices.DeleteFunc(a.draining, func(other *binding) bool { return other == b })
+	t.changed = t.changed || !a.takesJobs()
 	if a.bindings == 0 {
 		t.announcements = slices.DeleteFunc(t.announcements, func(other *announcement) bool { return other == a })
-		t.changed = true
 	}
 }
 
@@ -56,53 +91,135 @@ func (t *taskTable) suspend(names []string) {
 	t.changed = true
 }
 
+// outdated reports whether merge may give another result.
+func (t *taskTable) outdated() bool {
+	return t.changed || slices.ContainsFunc(t.outgoing, func(o outgoingPer) bool { return !o.binding.holdsJobOf(o.task) })
+}
+
 // merge computes the merged table again. A limited task that no worker names stays while it has jobs,
 // because its workers may only be away.
-func (t *taskTable) merge(hasJobs func(name string) bool) {
+func (t *taskTable) merge(hasJobs func(name string) bool, hung *hungHandlers) {
 	t.changed = false
-	byName := map[string]protocol.Task{}
+	t.outgoing = nil
+	t.perDiffers = map[string]bool{}
 	var announced, others bool
 	for _, a := range t.announcements {
+		announced = announced || a.table != nil
 		others = others || a.table == nil || a.table.Others
-		if a.table == nil {
-			continue
-		}
-		announced = true
-		for _, task := range a.table.Tasks {
-			byName[task.Name] = mergeTask(byName[task.Name], task)
-		}
 	}
 	if !announced && (t.merged == nil || !others) {
 		return
 	}
+	byName := t.mergeAnnounced(hung)
 	for _, task := range t.merged.All() {
 		// A worker without a table may have any task, or be about to announce its own.
 		stays := !announced || hasJobs(task.Name)
 		if _, named := byName[task.Name]; !named && stays {
-			byName[task.Name] = task
+			byName[task.Name] = mergedTask{Task: task}
 		}
 	}
 	next := &protocol.TaskTable{Others: others}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		next.Tasks = append(next.Tasks, byName[name])
+		task := byName[name]
+		if task.perDiffers || task.Per != "" && hung.lackValueOf(task.Task) {
+			t.perDiffers[name] = true
+			task.Per = "" // only a limit on the whole task keeps every worker's lock
+		}
+		next.Tasks = append(next.Tasks, task.Task)
 	}
 	if !next.Equal(t.merged) {
-		t.merged = next
+		t.setMerged(next)
 	}
 }
 
-// mergeTask takes the stricter numbers, and the newer of the rest. No worker's declaration is dropped, because
-// that worker would refuse the task's jobs.
-func mergeTask(older, newer protocol.Task) protocol.Task {
-	if newer.Concurrency == 0 {
-		newer.Per = older.Per
+func (t *taskTable) setMerged(table *protocol.TaskTable) {
+	t.merged = table
+	t.attempts = map[schedule.TypeHash]int{}
+	for _, task := range table.All() {
+		if task.Attempts > 0 {
+			t.attempts[backlog.HashType(task.Name)] = task.Attempts
+		}
 	}
-	if newer.OnFailure == "" {
-		newer.OnFailure = older.OnFailure
+}
+
+// attemptsOf returns the attempts that a job's task declares, or 0.
+func (t *taskTable) attemptsOf(j *job) int { return t.attempts[j.Type] }
+
+// mergeAnnounced leaves out the numbers of a draining worker, unless no other worker has the task. Its
+// running jobs still need their failure task, and their lock if the others would take a different one.
+func (t *taskTable) mergeAnnounced(hung *hungHandlers) map[string]mergedTask {
+	current := map[string]mergedTask{}
+	for _, a := range t.announcements {
+		if a.takesJobs() {
+			for _, task := range a.table.All() {
+				current[task.Name] = current[task.Name].with(task)
+			}
+		}
 	}
-	newer.Concurrency = stricter(older.Concurrency, newer.Concurrency)
-	newer.StartsPerSecond = stricter(older.StartsPerSecond, newer.StartsPerSecond)
-	return newer
+	all := maps.Clone(current)
+	for _, a := range t.announcements {
+		if a.takesJobs() {
+			continue
+		}
+		for _, task := range a.table.All() {
+			successor, replaced := current[task.Name]
+			if replaced {
+				kept := protocol.Task{Name: task.Name, OnFailure: cmp.Or(successor.OnFailure, task.OnFailure)}
+				if task.Concurrency > 0 && task.Per != successor.Per && t.stillRuns(a, task.Name, hung) {
+					kept.Concurrency = task.Concurrency
+					kept.Per = task.Per
+				}
+				task = kept
+			}
+			all[task.Name] = all[task.Name].with(task)
+		}
+	}
+	return all
+}
+
+// stillRuns reports whether a draining worker of a runs a job of the task, and watches for its end.
+func (t *taskTable) stillRuns(a *announcement, task string, hung *hungHandlers) bool {
+	for _, b := range a.draining {
+		if hash := backlog.HashType(task); b.holdsJobOf(hash) {
+			t.outgoing = append(t.outgoing, outgoingPer{b, hash})
+			return true
+		}
+		if hung.runOn(b.pod, task) {
+			return true
+		}
+	}
+	return false
+}
+
+func (b *binding) holdsJobOf(task schedule.TypeHash) bool {
+	for seq := b.slots.First(); seq < b.slots.End(); seq++ {
+		if j := b.slots.At(seq); j != nil && j.place == bound && j.Type == task {
+			return true
+		}
+	}
+	return false
+}
+
+// mergedTask is what several workers declare about one task.
+type mergedTask struct {
+	protocol.Task
+	perDiffers bool
+}
+
+// with takes the stricter numbers, and the newer failure task. No worker's option is dropped, because that
+// worker would refuse the task's jobs.
+func (m mergedTask) with(newer protocol.Task) mergedTask {
+	if m.Concurrency == 0 {
+		m.Per = newer.Per
+	} else if newer.Concurrency > 0 && newer.Per != m.Per {
+		m.perDiffers = true
+	}
+	m.Name = newer.Name
+	m.OnFailure = cmp.Or(newer.OnFailure, m.OnFailure)
+	m.Concurrency = stricter(m.Concurrency, newer.Concurrency)
+	m.StartsPerSecond = stricter(m.StartsPerSecond, newer.StartsPerSecond)
+	m.Attempts = stricter(m.Attempts, newer.Attempts)
+	return m
 }
 
 // stricter returns the lower of two limits, of which 0 is none.

@@ -47,7 +47,7 @@ func (c *Controller) TroubledKeys() (keys TroubledKeys, unnamed []int64) {
 	e.failing.choose(cmp.Or(backlog.FindKey(schedule.Failing, preferred), c.breakers.unslowedKey()))
 	e.full.choose(backlog.FindKey(schedule.Full, e.full.hash))
 	e.blocked.choose(backlog.FindKey(schedule.Blocked, e.blocked.hash))
-	hung, worker := c.pacer.hungKey()
+	hung, worker := c.hung.hungKey()
 	e.hung.choose(hung)
 	for _, example := range e.all() {
 		if example.hash == 0 || example.name != "" {
@@ -115,18 +115,16 @@ func (br *breakers) unslowedKey() protocol.KeyHash {
 // hungKey returns the first key that has both an abandoned handler and an unfinished job, and the
 // handler's pod. It leaves out the failing keys whose handlers the hang policy ends, because those
 // would come and go with each trial.
-func (p *pacer) hungKey() (key protocol.KeyHash, worker string) {
+func (h *hungHandlers) hungKey() (key protocol.KeyHash, worker string) {
 	handlers := map[protocol.KeyHash]int{}
-	for _, h := range p.hung {
-		for _, a := range h.attempts {
-			handlers[a.key]++
-		}
+	for a := range h.all() {
+		handlers[a.Key]++
 	}
-	for _, h := range p.hung {
-		ends := h.pod.binding != nil && h.pod.binding.reported.HangPolicy.CanForce()
-		for _, a := range h.attempts {
-			if p.jobs.backlog.Unfinished(a.key) > handlers[a.key] && (!ends || !p.jobs.backlog.Failing(a.key)) {
-				return a.key, h.pod.worker.PodName
+	for _, p := range h.pods {
+		ends := p.binding != nil && p.binding.reported.HangPolicy.CanForce()
+		for _, a := range p.attempts {
+			if h.jobs.backlog.Unfinished(a.Key) > handlers[a.Key] && (!ends || !h.jobs.backlog.Failing(a.Key)) {
+				return a.Key, p.worker.PodName
 			}
 		}
 	}

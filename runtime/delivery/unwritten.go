@@ -28,6 +28,7 @@ type unwritten struct {
 	cancelAudit *auditLine
 	checkpoint  *checkpoint
 	result      *queue.JobResult
+	started     *bool // see queue.Start
 
 	sent sentParts
 	// bytes and historyBytes are its shares of writeBatcher.unwrittenBytes and historyBytes.
@@ -40,6 +41,7 @@ type sentParts struct {
 	notBefore   time.Time
 	runNowAudit string
 	checkpoint  *checkpoint
+	started     *bool
 	cancel      bool
 }
 
@@ -70,7 +72,7 @@ func (u *unwritten) empty() bool {
 	fromTries := len(u.history) > 0 || u.checkpoint != nil || u.result != nil
 	rescheduled := !u.notBefore.IsZero()
 	cancelled := u.cancelAudit != nil
-	return !fromTries && !rescheduled && !cancelled
+	return !fromTries && !rescheduled && !cancelled && u.started == nil
 }
 
 // addTo puts the unwritten parts of an operation's job into a batch.
@@ -83,6 +85,10 @@ func (u *unwritten) addTo(w *queue.Batch, op settleOp) {
 	}
 	if !u.notBefore.IsZero() && (!op.end || u.runNowAudit != "") {
 		w.Reschedules = append(w.Reschedules, queue.Reschedule{JobRef: ref, NotBefore: u.notBefore, Audit: u.runNowAudit})
+	}
+	if u.started != nil && !op.end {
+		u.sent.started = u.started
+		w.Starts = append(w.Starts, queue.Start{JobRef: ref, Started: *u.started})
 	}
 	// A dead letter keeps its checkpoint for a redrive.
 	if c := u.checkpoint; c != nil && !c.answered {
@@ -160,6 +166,9 @@ func (s *settler) partsWritten(j *job) {
 	}
 	if u.notBefore.Equal(sent.notBefore) && u.runNowAudit == "" {
 		u.notBefore = time.Time{}
+	}
+	if u.started == sent.started { // each change has its own pointer
+		u.started = nil
 	}
 	if sent.checkpoint != nil {
 		s.answerCheckpoint(sent.checkpoint, "")

@@ -719,7 +719,7 @@ func (tw *testWorker) start(a StartHandler) {
 	if _, ok := tw.running[id]; ok {
 		tw.w.t.Fatalf("I-9: %s runs twice on %s", id, tw.name)
 	}
-	if payload := string(a.Delivery.Job.Payload); payload != "payload of "+id && !strings.HasPrefix(payload, "correction of ") {
+	if payload := string(a.Delivery.Job.Payload); !strings.Contains(payload, "payload of "+id) && !strings.HasPrefix(payload, "correction of ") {
 		tw.w.t.Fatalf("I-7: %s got payload %q", id, a.Delivery.Job.Payload)
 	}
 	tw.running[id] = a

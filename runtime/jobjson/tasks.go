@@ -36,6 +36,8 @@ type LimitedTask struct {
 	Concurrency     int     `json:"concurrency,omitempty"`
 	Per             string  `json:"per,omitempty"`
 	StartsPerSecond float64 `json:"startsPerSecond,omitempty"`
+	// PerDiffers says that Concurrency counts for the whole task, because the workers declare different Per.
+	PerDiffers bool `json:"perDiffers,omitempty"`
 	// Limits has the fields above as text for people.
 	Limits  string `json:"limits"`
 	Running int64  `json:"running"`

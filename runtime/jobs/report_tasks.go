@@ -15,7 +15,7 @@ func reportTasks(out *protocolv1.FlowStats, s delivery.Stats) {
 	for _, t := range s.LimitedTasks {
 		task := &protocolv1.LimitedTask{
 			Name: t.Name, Concurrency: int32(t.Concurrency), Per: t.Per, StartsPerSecond: t.StartsPerSecond,
-			Suspended: t.Suspended, Running: int64(t.Running), Waits: t.Waits[:],
+			Suspended: t.Suspended, Running: int64(t.Running), Waits: t.Waits[:], PerDiffers: t.PerDiffers,
 		}
 		if t.Suspended && declared.Lacks(t.Name) {
 			task.Suggestion = declared.Suggest(t.Name)

@@ -3,7 +3,6 @@ package protocol
 import (
 	"bytes"
 	"encoding/json/jsontext"
-	"encoding/json/v2"
 )
 
 // Canonical returns one form for all JSON texts of the same value, and any other bytes as they are.
@@ -14,14 +13,4 @@ func Canonical(text []byte) []byte {
 		return text
 	}
 	return value
-}
-
-// CanonicalMember returns a member of a JSON object in its Canonical form, or null if there is none.
-func CanonicalMember(object []byte, name string) []byte {
-	var members map[string]jsontext.Value
-	err := json.Unmarshal(object, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	if err != nil || members[name] == nil {
-		return []byte("null")
-	}
-	return Canonical(members[name])
 }

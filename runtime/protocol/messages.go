@@ -165,6 +165,8 @@ type RegisterConsumer struct {
 	Level int
 	// Tasks is nil unless the worker's app has announced its tasks. A worker registers again after a change.
 	Tasks *TaskTable
+	// Abandoned are the flow's handlers that still run after their timeout, at most MaxFlowControlWindow.
+	Abandoned []AbandonedHandler
 }
 
 // RegistrationAck opens or confirms a binding. A BindingID that the worker does not hold yet resets its sub-flow: expect
@@ -294,6 +296,8 @@ type Settlement struct {
 	RetryAfter time.Duration
 	// Drained qualifies Delayed: the job had started, and its worker's drain ended it.
 	Drained bool
+	// AskedDelay qualifies Drained: the handler gave its job back, and was not cut off. Workers of 0.8 do not tell.
+	AskedDelay bool
 	// Interrupted qualifies Nacked: the app gave no complete answer, so the job may have crashed it.
 	Interrupted bool
 	// OutOfMemory says that the job failed for lack of memory, and the app survived.
@@ -350,6 +354,10 @@ type Delivery struct {
 	LastAttempt bool
 	// Limited says that the producer applies a declaration of the job's task; see Task.NeedsProducer.
 	Limited bool
+	// Applied is more exact than Limited, which apps may go by instead.
+	Applied Applied
+	// Locks is nil if the job holds none.
+	Locks *Locks
 	// History says what the settlement should carry.
 	History history.Settings
 	// Ticket lets the worker claim the job at a later registration.

@@ -25,11 +25,13 @@ type Task struct {
 	Name string `json:"name"`
 	// Concurrency is the most jobs that run at once in the whole flow.
 	Concurrency int `json:"concurrency,omitzero"`
-	// Per names a member of the payload's JSON object. Concurrency then counts for each of its values.
+	// Per names a member of the payload's JSON object. Concurrency then counts for each PerValue.
 	Per             string  `json:"per,omitzero"`
 	StartsPerSecond float64 `json:"startsPerSecond,omitzero"`
 	// OnFailure names the task that receives a copy of each job that becomes a dead letter.
 	OnFailure string `json:"onFailure,omitzero"`
+	// Attempts lowers the flow's limit, also for a job whose worker is lost. With 1, a job starts only once.
+	Attempts int `json:"attempts,omitzero"`
 }
 
 // Limited reports whether the task has a limit on its starts.
@@ -49,6 +51,8 @@ func (t Task) Validate() error {
 		return t.invalid("has the concurrency %d; use a positive number", t.Concurrency)
 	case t.StartsPerSecond < 0 || math.IsNaN(t.StartsPerSecond) || math.IsInf(t.StartsPerSecond, 0):
 		return t.invalid("has a rate of %v starts a second; use a positive number", t.StartsPerSecond)
+	case t.Attempts < 0:
+		return t.invalid("has %d attempts; use a positive number", t.Attempts)
 	case t.Per != "" && t.Concurrency == 0:
 		return t.invalid("has per without a concurrency; a rate always covers the whole task")
 	case t.OnFailure == t.Name:

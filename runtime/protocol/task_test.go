@@ -46,22 +46,6 @@ func FuzzTaskTable(f *testing.F) {
 	})
 }
 
-func TestCanonicalMember(t *testing.T) {
-	for object, want := range map[string]string{
-		`{"n": 1.0}`:                   `1`,
-		`{"n": 9007199254740993}`:      `9007199254740993`,
-		`{"m":0, "\u006e": "\u00e9"}`:  `"é"`,
-		`{"n": {"b": [1, 2], "a": 1}}`: `{"a":1,"b":[1,2]}`,
-		`{"N": 1, "m": {"n": 1}}`:      `null`,
-		`[1]`:                          `null`,
-		`no JSON`:                      `null`,
-	} {
-		if got := protocol.CanonicalMember([]byte(object), "n"); string(got) != want {
-			t.Errorf("%s has %s, want %s", object, got, want)
-		}
-	}
-}
-
 func FuzzCanonical(f *testing.F) {
 	f.Add([]byte(`{"b":[1.50,"\u0061"],"a":null}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
@@ -69,6 +53,18 @@ func FuzzCanonical(f *testing.F) {
 		once := protocol.Canonical(text)
 		if !bytes.Equal(text, before) || !bytes.Equal(protocol.Canonical(once), once) {
 			t.Errorf("%q became %q, and its canonical form %q is not stable", before, text, once)
+		}
+	})
+}
+
+func FuzzParseApplied(f *testing.F) {
+	for _, text := range []string{"", "none", "attempts,later", "concurrency,startsPerSecond,onFailure,attempts"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		applied := protocol.ParseApplied(text)
+		if again := protocol.ParseApplied(applied.String()); again != applied || (applied == 0) != (text == "") {
+			t.Errorf("%q is read as %b, and %q as %b", text, applied, applied, again)
 		}
 	})
 }

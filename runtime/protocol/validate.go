@@ -107,6 +107,9 @@ func (m RegisterConsumer) Validate() error {
 	if err := m.Tasks.Validate(); err != nil {
 		return err
 	}
+	if len(m.Abandoned) > MaxFlowControlWindow {
+		return fmt.Errorf("%w: %d abandoned handlers, the limit is %d", ErrInvalid, len(m.Abandoned), MaxFlowControlWindow)
+	}
 	return checkClaims(m.Claims)
 }
 

@@ -47,6 +47,7 @@ var symptom = anyOf(
 	`a header of the job cannot be sent`,
 	`the sidecar stopped while the handler was running`,
 	`the cancellation was forced`,
+	`the job may have started, and its task has one attempt`,
 	`the worker(?:'s process)? was lost(?: while it ran the job| before it reported whether the job had started)?`,
 	`the worker (?:refused the delivery|cannot write its running set|has no process ready for the job)`,
 	`the job expired (?:before it started|before its retry|while it waited, and may have started before)`,

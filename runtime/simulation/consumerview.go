@@ -218,6 +218,7 @@ func (v *consumerView) started(a delivery.StartHandler) {
 		l.flow.watch.started(f)
 	}
 	f.starts++
+	f.beginRun(r)
 	if f.running++; f.running > 1 {
 		v.w.counts.ConcurrentRuns++
 	}
@@ -251,6 +252,7 @@ func (v *consumerView) finish(r *run) {
 // ended books the end of a handler, before the machine hears of it.
 func (v *consumerView) ended(r *run, outcome protocol.Outcome) {
 	id := r.delivery.Job.MessageID
+	begun := v.running[id]
 	delete(v.running, id)
 	v.runs--
 	f := r.flow.ledger.bySeq[r.delivery.StoreSeq]
@@ -262,6 +264,7 @@ func (v *consumerView) ended(r *run, outcome protocol.Outcome) {
 		return
 	}
 	f.running--
+	f.endRun(begun, outcome)
 	switch outcome {
 	case protocol.Confirmed:
 		if f.successes++; f.successes > 1 {

@@ -132,6 +132,9 @@ func (v *controllerView) after(event delivery.Event, actions []delivery.Action) 
 			v.failed(a)
 		}
 	}
+	if v.w.hasTasks() {
+		v.tasks.noteUnsent()
+	}
 	v.checkOwnership(dispatched)
 	v.dispatch.checkOrder()
 	if len(v.writes.owed) > 0 {

@@ -45,6 +45,9 @@ type deliveryView struct {
 	ticket  protocol.Ticket
 	taken   bool // and the controller has taken it over
 
+	unsent bool // it has its worker, and waits for a write
+	once   bool // its task had one attempt
+
 	beforeRedrive bool // it was adopted, and can be a try from before a redrive
 }
 

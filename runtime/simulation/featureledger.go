@@ -18,6 +18,9 @@ type featureLife struct {
 	hurried  bool              // somebody asked to run it now
 	starts   int
 
+	startRecorded bool // see queue.Row.Started
+	onceRuns      int  // handlers that began under that record, and have not given the job back
+
 	replaced       bool
 	replacesStatus string // that of the job which this one has replaced
 
@@ -59,6 +62,11 @@ func (l *ledger) partsApplied(b queue.Batch) {
 	for _, r := range b.Reschedules {
 		if f := l.life(r.JobRef); f != nil && !f.settled {
 			f.retryAt = r.NotBefore
+		}
+	}
+	for _, s := range b.Starts {
+		if f := l.life(s.JobRef); f != nil && !f.settled {
+			f.startRecorded = s.Started
 		}
 	}
 	for _, c := range b.Checkpoints {

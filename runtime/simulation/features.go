@@ -46,6 +46,8 @@ const (
 	metTaskLimitReached = "task's limit reached"
 	metSuperseded       = "unique job superseded"
 	metFailureJob       = "failure job asked for"
+	metStartRecorded    = "single start recorded"
+	metTaskAttemptsUsed = "task's attempts used up"
 )
 
 // Situations lists the keys of Counts.Situations.
@@ -53,7 +55,7 @@ var Situations = []string{
 	metClockStep, metLimitsChanged, metScheduled, metStoredDelay, metRunNow, metExpired, metLimitReached,
 	metBlockedKey, metOvertaking, metFailingKey, metCancelled, metHandlerTold, metSuccessStood, metResult, metLargeResult,
 	metCallback, metResumed, metFenced, metSettlingLimit, metAcceptWaited, metReplaced, metReplacedLetter,
-	metTaskLimitReached, metSuperseded, metFailureJob,
+	metTaskLimitReached, metSuperseded, metFailureJob, metStartRecorded, metTaskAttemptsUsed,
 }
 
 // maxResult is the result limit of the flows that keep results. Handlers exceed it on purpose.

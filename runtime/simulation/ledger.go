@@ -297,6 +297,8 @@ func (l *ledger) deadLettered(p *producer, d queue.DeadLetterRequest) {
 		}
 	case d.Reason == "":
 		l.w.violate("I-10", "%v became a dead letter without a reason", d.JobRef)
+	case l.mayUseTaskAttempts(f):
+		l.w.meet(metTaskAttemptsUsed)
 	case f.rejects == 0 && !l.isDamaged(f) && (l.maxAttempts == 0 || f.dispatches+f.lost < l.maxAttempts):
 		l.w.violate("I-10", "%v became a dead letter (%s) after %d dispatches, at least %d are allowed and nobody rejected it",
 			d.JobRef, d.Reason, f.dispatches, l.maxAttempts)
@@ -325,6 +327,7 @@ func (l *ledger) redriven(f *life) {
 	f.dead, f.settled, f.dispatches, f.rejects = false, false, 0, 0
 	f.uncounted = 0
 	f.schedule.NotBefore, f.schedule.Expires, f.retryAt = time.Time{}, time.Time{}, time.Time{}
+	f.startRecorded, f.onceRuns = false, 0
 	f.redrives++
 	f.untold = true
 	l.add(f)

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"iter"
 	"math/rand/v2"
 	"strconv"
 
@@ -16,6 +17,7 @@ type Controller interface {
 	Stats() delivery.Stats
 	Snapshot(into *delivery.Stats)
 	Holds(ref queue.JobRef) (queue.JobRef, bool)
+	Unsent() iter.Seq2[string, protocol.Delivery]
 }
 
 // Consumer is what a simulated worker process hosts.

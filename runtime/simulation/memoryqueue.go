@@ -99,6 +99,7 @@ func (q *memoryQueue) lookup(ref queue.JobRef) (queue.Row, string) {
 	row := queue.Row{JobRef: ref, Accepted: state.Accepted, Attempts: state.Attempts}
 	if details, ok, err := q.inner.Inspect(context.Background(), ref.MessageID); err == nil && ok {
 		row.Schedule = details.Schedule
+		row.Type = details.Type
 	}
 	if jobs, err := q.inner.ReadJobs(context.Background(), []int64{ref.StoreSeq}); err == nil && len(jobs) == 1 {
 		row.PayloadBytes = len(jobs[0].Payload)

@@ -251,20 +251,21 @@ func (p *producer) resolve(a delivery.ResolveClaims) {
 }
 
 func needsFeatures(b queue.Batch) bool {
-	return b.Callbacks || len(b.History)+len(b.Reschedules)+len(b.Checkpoints)+len(b.Results)+len(b.Cancels) > 0
+	return b.Callbacks || len(b.History)+len(b.Reschedules)+len(b.Starts)+len(b.Checkpoints)+len(b.Results)+len(b.Cancels) > 0
 }
 
 func cloneBatch(b queue.Batch) queue.Batch {
 	b.Stores, b.Accepts, b.Attempts = slices.Clone(b.Stores), slices.Clone(b.Accepts), slices.Clone(b.Attempts)
 	b.DeadLetters, b.Confirms, b.Workers = slices.Clone(b.DeadLetters), slices.Clone(b.Confirms), slices.Clone(b.Workers)
 	b.Reschedules, b.Checkpoints, b.Cancels = slices.Clone(b.Reschedules), slices.Clone(b.Checkpoints), slices.Clone(b.Cancels)
+	b.Starts = slices.Clone(b.Starts)
 	return b
 }
 
 func sameBatch(a, b queue.Batch) bool {
 	return a.Cursor == b.Cursor && slices.Equal(a.Accepts, b.Accepts) && slices.Equal(a.Attempts, b.Attempts) &&
 		slices.Equal(a.DeadLetters, b.DeadLetters) && slices.Equal(a.Confirms, b.Confirms) && slices.Equal(a.Workers, b.Workers) &&
-		slices.Equal(a.Reschedules, b.Reschedules) && slices.Equal(a.Cancels, b.Cancels) &&
+		slices.Equal(a.Reschedules, b.Reschedules) && slices.Equal(a.Cancels, b.Cancels) && slices.Equal(a.Starts, b.Starts) &&
 		slices.EqualFunc(a.Stores, b.Stores, func(x, y queue.StoreRequest) bool {
 			return x.Job.MessageID == y.Job.MessageID && x.Digest == y.Digest
 		})

@@ -153,6 +153,7 @@ func (v *rosterView) toWorker(a delivery.ToWorker) bool {
 		}
 		for _, d := range m.Deliveries {
 			v.dispatch.dispatched(b, d)
+			v.tasks.noteSent(b.deliveries[d.WorkerSeq])
 		}
 		return true
 	}
@@ -222,6 +223,10 @@ func (v *rosterView) settledAck(m protocol.SettledAck) {
 	}
 	take := func(seq int64) {
 		d := b.deliveries[seq]
+		if d != nil && d.unsent && !d.heard { // the controller has taken it back
+			d.heard, d.outcome = true, protocol.HandedBack
+			b.heard++
+		}
 		if d == nil || !d.heard && !v.recovery.proven[d.ref.StoreSeq] {
 			v.w.violate("I-8", "%s says it took over settlement %d of %s, which never came", v.p.name, seq, m.BindingID)
 			return

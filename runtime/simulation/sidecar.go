@@ -47,6 +47,9 @@ type run struct {
 	interrupted bool     // it has learnt that, so its success may be half-done work
 	checkpoints []string // that it has saved
 	savedLate   bool     // the last one after it was abandoned
+
+	once     bool // it began under the record of its start
+	redrives int  // of its job by then
 }
 
 func newSidecar(p *pod) *sidecar {

@@ -26,6 +26,7 @@ func drawRevisions(rng *rand.Rand) []*protocol.TaskTable {
 			task := protocol.Task{
 				Name: name, Concurrency: pick(rng, 0, 1, 1, 2), StartsPerSecond: pick(rng, 0, 0, 0, 5, 40.0), OnFailure: pick(rng, "", "undo"),
 			}
+			task.Attempts = pick(rng, 0, 0, 1, 2)
 			if task.Concurrency > 0 {
 				task.Per = pick(rng, "", "a", "b")
 			}
@@ -189,6 +190,7 @@ func (v *taskView) checkDispatch(f *life, d protocol.Delivery, view *deliveryVie
 	}
 	v.checkName(f)
 	t := v.declared[f.task()]
+	v.checkOnce(f, t, view)
 	if want := t != nil && t.NeedsProducer(); d.Limited != want {
 		v.w.violate("task", "%s dispatches %v as limited: %t", v.p.name, f.ref, d.Limited)
 	}
@@ -215,7 +217,7 @@ func (v *taskView) checkConcurrency(f *life, t *declaredTask) {
 		if t.Per == "" {
 			return ""
 		}
-		return string(protocol.CanonicalMember(f.job.Payload, t.Per))
+		return protocol.PerValue(f.job.Payload, t.Per)
 	}
 	running := 1
 	for _, other := range v.features.mayRunBeside(f, func(d *deliveryView) bool { return slices.Contains(t.limited, d) }) {

@@ -98,8 +98,8 @@ func describe(what any) string {
 		for i, s := range v.Stores {
 			stores[i] = s.Job.MessageID
 		}
-		return fmt.Sprintf("cursor %d stores %v accepts %v attempts %v dead %v confirms %v cancels %v reschedules %v checkpoints %d",
-			v.Cursor, stores, v.Accepts, v.Attempts, v.DeadLetters, v.Confirms, v.Cancels, v.Reschedules, len(v.Checkpoints))
+		return fmt.Sprintf("cursor %d stores %v accepts %v attempts %v dead %v confirms %v cancels %v reschedules %v starts %v checkpoints %d",
+			v.Cursor, stores, v.Accepts, v.Attempts, v.DeadLetters, v.Confirms, v.Cancels, v.Reschedules, v.Starts, len(v.Checkpoints))
 	case delivery.JobsRead:
 		return fmt.Sprintf("JobsRead op %d, %d jobs, %v", v.Op, len(v.Jobs), v.Err)
 	default:

@@ -41,6 +41,7 @@ func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duratio
 	out.Attempt = int32(d.Attempt)
 	out.LastAttempt = d.LastAttempt
 	out.Limited = d.Limited
+	out.Applied = d.Applied.String()
 	out.Redelivered = d.Redelivered
 	out.StoreSequence = d.StoreSeq
 	out.Headers = forwardedHeaders(d.Job.Headers, expiryOf(d))

@@ -42,6 +42,8 @@ const (
 	headerLastAttempt = "X-Workpulling-Last-Attempt"
 	// headerLimited says that the producer applies what the job's task has declared.
 	headerLimited = "Workpulling-Limited"
+	// headerApplied names the options of the app's own table that the producer applies. It has the prefix of headerFlow too.
+	headerApplied = "X-Workpulling-Applied"
 	// headerWorkerToken proves to the app that a job comes from its own sidecar.
 	headerWorkerToken = "Workpulling-Worker-Token"
 	// headerUninterrupted with the value true says that the work was not told to stop, although the

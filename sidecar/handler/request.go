@@ -91,6 +91,9 @@ func (c *connection) appendHead(to []byte, d *protocol.Delivery) (head []byte, o
 	if d.Limited {
 		to = appendHeader(to, headerLimited, "true")
 	}
+	if d.Applied != 0 {
+		to = appendHeader(to, headerApplied, d.Applied.String())
+	}
 	if d.History.Logs {
 		to = appendHeader(to, headerMaxLogBytes, strconv.Itoa(history.MaxLogBytes))
 	}

@@ -61,6 +61,23 @@ func TestJobURLTakesTasks(t *testing.T) {
 	}
 }
 
+func TestTheAppIsToldWhichOptionsAreApplied(t *testing.T) {
+	headers := make(chan []string, 1)
+	app := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { headers <- r.Header.Values("X-Workpulling-Applied") }))
+	t.Cleanup(app.Close)
+	h := handler.New(t.Context(), "/flow", target(t, app.Listener.Addr().String()), nil)
+	for applied, want := range map[protocol.Applied][]string{
+		0:                     nil,
+		protocol.AppliedKnown: {"none"},
+		protocol.Task{StartsPerSecond: 1, Attempts: 1}.Options(): {"startsPerSecond,attempts"},
+	} {
+		h.Handle(t.Context(), protocol.Delivery{Job: protocol.Job{MessageID: "a"}, Applied: applied})
+		if diff := cmp.Diff(want, <-headers); diff != "" {
+			t.Errorf("applied %b: %s", applied, diff)
+		}
+	}
+}
+
 func TestOnlyTheProducerMarksAJobAsLimited(t *testing.T) {
 	headers := make(chan []string, 1)
 	app := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { headers <- r.Header.Values("Workpulling-Limited") }))

@@ -43,6 +43,27 @@ const (
 	taskTable   = `{"tasks":[{"name":"book","concurrency":1,"per":"account","startsPerSecond":50,"onFailure":"mark_failed"},{"name":"mark_failed"}]}`
 )
 
+// onceTask has one attempt until its job runs, and then two. The job thus keeps the record of its start, and still runs in a sample.
+const onceTask = "charge"
+
+func tableWithAttempts(attempts int) []byte {
+	return fmt.Appendf(nil, `%s,{"name":%q,"attempts":%d}]}`, strings.TrimSuffix(taskTable, "]}"), onceTask, attempts)
+}
+
+func serveOnceTask(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("X-Workpulling-Applied") != "attempts" {
+		_, err := callSidecar(r, http.MethodPut, "/tasks", tableWithAttempts(1))
+		w.Header().Set("Retry-After", "1")
+		http.Error(w, fmt.Sprint("announcing the tasks: ", err), http.StatusServiceUnavailable)
+		return
+	}
+	if _, err := callSidecar(r, http.MethodPut, "/tasks", tableWithAttempts(2)); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	<-r.Context().Done()
+}
+
 // appLog is what the app logs for each job.
 var appLog = strings.Repeat("log\n", 1024)
 
@@ -72,6 +93,8 @@ func serveApp(mode appMode, deliveriesFile string) error {
 		switch {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusInternalServerError)
+		case mode == obeyPayloads && r.Header.Get("Ce-Type") == onceTask:
+			serveOnceTask(w, r)
 		case mode == obeyPayloads && lacksLimits:
 			_, err := callSidecar(r, http.MethodPut, "/tasks", []byte(taskTable))
 			w.Header().Set("Retry-After", "1")

@@ -41,6 +41,8 @@ const (
 	erasures      feature = "0.7.0"
 	outboxRows    feature = "0.7.0"
 	taskTables    feature = "0.8.0" // and unique names and failure jobs
+
+	recordedStarts feature = "0.9.0" // and attempts in the table of tasks
 )
 
 // schedulePeriods has the period of each schedule. The last one is due whenever a sample is opened.
@@ -311,6 +313,12 @@ func (s *scenario) leaveLimitedJobs(r *run) {
 		again := call("again")
 		again.ID = r.submit(f, call("unique"))[0]
 		f.Merges = append(f.Merges, again)
+	}
+	if s.has(recordedStarts) {
+		charge := booking("started", "{}")
+		charge.Header.Set("Ce-Type", onceTask)
+		r.submit(f, charge)
+		r.eventually(func() string { return string(r.call(f, http.MethodGet, "status")) }).Should(gomega.ContainSubstring(`"attempts":2`))
 	}
 }
 

@@ -32,13 +32,6 @@ var open = []string{
 	// Fan-outs.
 	"A final step has the key and the priority that its members share.",
 
-	// Locks and attempts.
-	"Jobs with an equal `per` value never overlap.",
-
-	"Jobs of a strict key never overlap.",
-
-	"A task with one attempt starts once, unless it delays itself or is redriven.",
-
 	// The outbox.
 	"A committed row becomes a job, or is set aside.",
 

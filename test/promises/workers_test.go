@@ -36,7 +36,7 @@ func tasksWith(per string) *protocol.TaskTable {
 		{Name: taskBook, Concurrency: 1, Per: per},
 		{Name: taskCharge, OnFailure: taskUndo},
 		{Name: taskMerge},
-		{Name: taskOnce, OnFailure: taskUndo},
+		{Name: taskOnce, OnFailure: taskUndo, Attempts: 1},
 		{Name: taskPlain},
 		{Name: taskUndo},
 	}}

@@ -20,7 +20,7 @@ func LimitedTasks(s *protocolv1.FlowStats) []jobjson.LimitedTask {
 	for i, t := range s.GetLimitedTasks() {
 		views[i] = jobjson.LimitedTask{
 			Type: t.Name, Suspended: t.Suspended, Concurrency: int(t.Concurrency), Per: t.Per, StartsPerSecond: t.StartsPerSecond,
-			Limits: describeLimits(t), Running: t.Running, WaitsFor: describeWaits(countsOf(t.Waits)),
+			PerDiffers: t.PerDiffers, Limits: describeLimits(t), Running: t.Running, WaitsFor: describeWaits(countsOf(t.Waits)),
 		}
 		for _, n := range t.Waits {
 			views[i].Waiting += n
@@ -36,6 +36,8 @@ func describeLimits(t *protocolv1.LimitedTask) string {
 	}
 	if t.Per != "" {
 		limits = append(limits, fmt.Sprintf("%d at a time per %.100s", t.Concurrency, t.Per))
+	} else if t.PerDiffers {
+		limits = append(limits, fmt.Sprintf("%d at a time in all while the workers' per differ", t.Concurrency))
 	} else if t.Concurrency > 0 {
 		limits = append(limits, fmt.Sprintf("%d at a time", t.Concurrency))
 	}

@@ -18,6 +18,7 @@ func TestLimitedTasksSayWhatTheirJobsWaitFor(t *testing.T) {
 	report := &protocolv1.FlowStats{LimitedTasks: []*protocolv1.LimitedTask{
 		{Name: "book", Concurrency: 1, Per: "account", Running: 2, Waits: []int64{waits.TaskValue: 1}},
 		{Name: "locate", Suspended: true, Concurrency: 3, StartsPerSecond: 2, Waits: []int64{waits.TaskSuspended: 5}},
+		{Name: "rolled", Concurrency: 1, PerDiffers: true},
 	}}
 	want := []jobjson.LimitedTask{
 		{
@@ -28,6 +29,7 @@ func TestLimitedTasksSayWhatTheirJobsWaitFor(t *testing.T) {
 			Type: "locate", Suspended: true, Concurrency: 3, StartsPerSecond: 2, Limits: "suspended, 3 at a time, 2/s", Waiting: 5,
 			WaitsFor: "5 jobs wait for their suspended task to be resumed",
 		},
+		{Type: "rolled", Concurrency: 1, PerDiffers: true, Limits: "1 at a time in all while the workers' per differ"},
 	}
 	if diff := cmp.Diff(want, LimitedTasks(report)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -34,7 +34,9 @@ type LimitedTask struct {
 	// waits counts the due jobs that the task's own limits or its suspension hold back, as in JobCounts.
 	Waits []int64 `protobuf:"varint,7,rep,packed,name=waits,proto3" json:"waits,omitempty"`
 	// suggestion is set if the task is suspended and no worker has it. It names the tasks that may be meant.
-	Suggestion    string `protobuf:"bytes,8,opt,name=suggestion,proto3" json:"suggestion,omitempty"`
+	Suggestion string `protobuf:"bytes,8,opt,name=suggestion,proto3" json:"suggestion,omitempty"`
+	// per_differs says that concurrency counts for the whole task, because the workers declare different per.
+	PerDiffers    bool `protobuf:"varint,9,opt,name=per_differs,json=perDiffers,proto3" json:"per_differs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -125,11 +127,18 @@ func (x *LimitedTask) GetSuggestion() string {
 	return ""
 }
 
+func (x *LimitedTask) GetPerDiffers() bool {
+	if x != nil {
+		return x.PerDiffers
+	}
+	return false
+}
+
 var File_protocol_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_tasks_proto_rawDesc = "" +
 	"\n" +
-	"\x17protocol/v1/tasks.proto\x12\x0eworkpulling.v1\"\xef\x01\n" +
+	"\x17protocol/v1/tasks.proto\x12\x0eworkpulling.v1\"\x90\x02\n" +
 	"\vLimitedTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vconcurrency\x18\x02 \x01(\x05R\vconcurrency\x12\x10\n" +
@@ -140,7 +149,9 @@ const file_protocol_v1_tasks_proto_rawDesc = "" +
 	"\x05waits\x18\a \x03(\x03R\x05waits\x12\x1e\n" +
 	"\n" +
 	"suggestion\x18\b \x01(\tR\n" +
-	"suggestionBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
+	"suggestion\x12\x1f\n" +
+	"\vper_differs\x18\t \x01(\bR\n" +
+	"perDiffersBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
 
 var (
 	file_protocol_v1_tasks_proto_rawDescOnce sync.Once

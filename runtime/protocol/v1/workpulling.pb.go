@@ -1419,7 +1419,9 @@ type RegisterConsumer struct {
 	// level is that of the worker's runtime, as in FlowStats.
 	Level int32 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`
 	// tasks is the JSON of the app's table of tasks, or empty if the app has announced none.
-	Tasks         []byte `protobuf:"bytes,13,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Tasks []byte `protobuf:"bytes,13,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// abandoned are the flow's handlers that still run after their timeout.
+	Abandoned     []*AbandonedHandler `protobuf:"bytes,14,rep,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1545,6 +1547,143 @@ func (x *RegisterConsumer) GetTasks() []byte {
 	return nil
 }
 
+func (x *RegisterConsumer) GetAbandoned() []*AbandonedHandler {
+	if x != nil {
+		return x.Abandoned
+	}
+	return nil
+}
+
+// AbandonedHandler repeats the store_seq and the locks of its delivery.
+type AbandonedHandler struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StoreSeq      int64                  `protobuf:"varint,1,opt,name=store_seq,json=storeSeq,proto3" json:"store_seq,omitempty"`
+	Locks         *Locks                 `protobuf:"bytes,2,opt,name=locks,proto3" json:"locks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbandonedHandler) Reset() {
+	*x = AbandonedHandler{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbandonedHandler) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbandonedHandler) ProtoMessage() {}
+
+func (x *AbandonedHandler) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbandonedHandler.ProtoReflect.Descriptor instead.
+func (*AbandonedHandler) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *AbandonedHandler) GetStoreSeq() int64 {
+	if x != nil {
+		return x.StoreSeq
+	}
+	return 0
+}
+
+func (x *AbandonedHandler) GetLocks() *Locks {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+// Locks are the hashes of what a running job keeps from other jobs. 0 is none.
+type Locks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           uint64                 `protobuf:"fixed64,1,opt,name=key,proto3" json:"key,omitempty"`
+	Name          uint64                 `protobuf:"fixed64,2,opt,name=name,proto3" json:"name,omitempty"`
+	Task          uint64                 `protobuf:"fixed64,3,opt,name=task,proto3" json:"task,omitempty"`
+	Per           uint64                 `protobuf:"fixed64,4,opt,name=per,proto3" json:"per,omitempty"`
+	Value         uint64                 `protobuf:"fixed64,5,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Locks) Reset() {
+	*x = Locks{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Locks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Locks) ProtoMessage() {}
+
+func (x *Locks) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Locks.ProtoReflect.Descriptor instead.
+func (*Locks) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Locks) GetKey() uint64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
+}
+
+func (x *Locks) GetName() uint64 {
+	if x != nil {
+		return x.Name
+	}
+	return 0
+}
+
+func (x *Locks) GetTask() uint64 {
+	if x != nil {
+		return x.Task
+	}
+	return 0
+}
+
+func (x *Locks) GetPer() uint64 {
+	if x != nil {
+		return x.Per
+	}
+	return 0
+}
+
+func (x *Locks) GetValue() uint64 {
+	if x != nil {
+		return x.Value
+	}
+	return 0
+}
+
 type Claim struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	StoreSeq  int64                  `protobuf:"varint,1,opt,name=store_seq,json=storeSeq,proto3" json:"store_seq,omitempty"`
@@ -1562,7 +1701,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[14]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1713,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[14]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1726,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{14}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Claim) GetStoreSeq() int64 {
@@ -1661,7 +1800,7 @@ type RegistrationAck struct {
 
 func (x *RegistrationAck) Reset() {
 	*x = RegistrationAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[15]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1812,7 @@ func (x *RegistrationAck) String() string {
 func (*RegistrationAck) ProtoMessage() {}
 
 func (x *RegistrationAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[15]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1825,7 @@ func (x *RegistrationAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistrationAck.ProtoReflect.Descriptor instead.
 func (*RegistrationAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{15}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RegistrationAck) GetSession() string {
@@ -1793,7 +1932,7 @@ type Adopted struct {
 
 func (x *Adopted) Reset() {
 	*x = Adopted{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[16]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1944,7 @@ func (x *Adopted) String() string {
 func (*Adopted) ProtoMessage() {}
 
 func (x *Adopted) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[16]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1957,7 @@ func (x *Adopted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopted.ProtoReflect.Descriptor instead.
 func (*Adopted) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{16}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Adopted) GetWorkerSeq() int64 {
@@ -1866,7 +2005,7 @@ type ClaimsEnded struct {
 
 func (x *ClaimsEnded) Reset() {
 	*x = ClaimsEnded{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[17]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +2017,7 @@ func (x *ClaimsEnded) String() string {
 func (*ClaimsEnded) ProtoMessage() {}
 
 func (x *ClaimsEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[17]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +2030,7 @@ func (x *ClaimsEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimsEnded.ProtoReflect.Descriptor instead.
 func (*ClaimsEnded) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{17}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ClaimsEnded) GetBindingId() string {
@@ -1918,7 +2057,7 @@ type ClaimRef struct {
 
 func (x *ClaimRef) Reset() {
 	*x = ClaimRef{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[18]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1930,7 +2069,7 @@ func (x *ClaimRef) String() string {
 func (*ClaimRef) ProtoMessage() {}
 
 func (x *ClaimRef) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[18]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1943,7 +2082,7 @@ func (x *ClaimRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimRef.ProtoReflect.Descriptor instead.
 func (*ClaimRef) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{18}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ClaimRef) GetMessageId() string {
@@ -1972,7 +2111,7 @@ type RegistrationRefused struct {
 
 func (x *RegistrationRefused) Reset() {
 	*x = RegistrationRefused{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[19]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2123,7 @@ func (x *RegistrationRefused) String() string {
 func (*RegistrationRefused) ProtoMessage() {}
 
 func (x *RegistrationRefused) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[19]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2136,7 @@ func (x *RegistrationRefused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistrationRefused.ProtoReflect.Descriptor instead.
 func (*RegistrationRefused) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{19}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RegistrationRefused) GetNonce() string {
@@ -2043,7 +2182,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[20]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2194,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[20]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2207,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{20}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Request) GetBindingId() string {
@@ -2152,7 +2291,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[21]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2303,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[21]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2316,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{21}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Slots) GetTotal() uint32 {
@@ -2273,15 +2412,17 @@ type Settlement struct {
 	// backoff qualifies a nack or a timeout, if the handler has declared one.
 	Backoff *Backoff `protobuf:"bytes,32,opt,name=backoff,proto3" json:"backoff,omitempty"`
 	// shared_crash qualifies interrupted: the job did not run alone, so only the flow's limits apply.
-	SharedCrash   bool            `protobuf:"varint,33,opt,name=shared_crash,json=sharedCrash,proto3" json:"shared_crash,omitempty"`
-	History       *AttemptHistory `protobuf:"bytes,34,opt,name=history,proto3" json:"history,omitempty"`
+	SharedCrash bool            `protobuf:"varint,33,opt,name=shared_crash,json=sharedCrash,proto3" json:"shared_crash,omitempty"`
+	History     *AttemptHistory `protobuf:"bytes,34,opt,name=history,proto3" json:"history,omitempty"`
+	// asked_delay qualifies drained: the handler gave its job back, and was not cut off.
+	AskedDelay    bool `protobuf:"varint,35,opt,name=asked_delay,json=askedDelay,proto3" json:"asked_delay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settlement) Reset() {
 	*x = Settlement{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[22]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2434,7 @@ func (x *Settlement) String() string {
 func (*Settlement) ProtoMessage() {}
 
 func (x *Settlement) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[22]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2447,7 @@ func (x *Settlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settlement.ProtoReflect.Descriptor instead.
 func (*Settlement) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{22}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Settlement) GetWorkerSeq() int64 {
@@ -2421,6 +2562,13 @@ func (x *Settlement) GetHistory() *AttemptHistory {
 	return nil
 }
 
+func (x *Settlement) GetAskedDelay() bool {
+	if x != nil {
+		return x.AskedDelay
+	}
+	return false
+}
+
 // AttemptHistory is what a flow's spec.history keeps of an attempt. The sizes are those of the whole.
 type AttemptHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2436,7 +2584,7 @@ type AttemptHistory struct {
 
 func (x *AttemptHistory) Reset() {
 	*x = AttemptHistory{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2448,7 +2596,7 @@ func (x *AttemptHistory) String() string {
 func (*AttemptHistory) ProtoMessage() {}
 
 func (x *AttemptHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2461,7 +2609,7 @@ func (x *AttemptHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptHistory.ProtoReflect.Descriptor instead.
 func (*AttemptHistory) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AttemptHistory) GetLog() []byte {
@@ -2503,7 +2651,7 @@ type Backoff struct {
 
 func (x *Backoff) Reset() {
 	*x = Backoff{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2663,7 @@ func (x *Backoff) String() string {
 func (*Backoff) ProtoMessage() {}
 
 func (x *Backoff) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2676,7 @@ func (x *Backoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backoff.ProtoReflect.Descriptor instead.
 func (*Backoff) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Backoff) GetInitialMilliseconds() int64 {
@@ -2558,7 +2706,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2718,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2731,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Output) GetContentType() string {
@@ -2617,7 +2765,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2777,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2790,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Progress) GetPercent() float64 {
@@ -2676,7 +2824,7 @@ type JobReport struct {
 
 func (x *JobReport) Reset() {
 	*x = JobReport{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2836,7 @@ func (x *JobReport) String() string {
 func (*JobReport) ProtoMessage() {}
 
 func (x *JobReport) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2849,7 @@ func (x *JobReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobReport.ProtoReflect.Descriptor instead.
 func (*JobReport) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobReport) GetBindingId() string {
@@ -2772,7 +2920,7 @@ type CheckpointAck struct {
 
 func (x *CheckpointAck) Reset() {
 	*x = CheckpointAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2784,7 +2932,7 @@ func (x *CheckpointAck) String() string {
 func (*CheckpointAck) ProtoMessage() {}
 
 func (x *CheckpointAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2797,7 +2945,7 @@ func (x *CheckpointAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointAck.ProtoReflect.Descriptor instead.
 func (*CheckpointAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CheckpointAck) GetBindingId() string {
@@ -2833,7 +2981,7 @@ type CancelJobs struct {
 
 func (x *CancelJobs) Reset() {
 	*x = CancelJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2993,7 @@ func (x *CancelJobs) String() string {
 func (*CancelJobs) ProtoMessage() {}
 
 func (x *CancelJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +3006,7 @@ func (x *CancelJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobs.ProtoReflect.Descriptor instead.
 func (*CancelJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelJobs) GetBindingId() string {
@@ -2895,7 +3043,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3055,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3068,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Ack) GetBindingId() string {
@@ -2969,7 +3117,7 @@ type SettledAck struct {
 
 func (x *SettledAck) Reset() {
 	*x = SettledAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2981,7 +3129,7 @@ func (x *SettledAck) String() string {
 func (*SettledAck) ProtoMessage() {}
 
 func (x *SettledAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2994,7 +3142,7 @@ func (x *SettledAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettledAck.ProtoReflect.Descriptor instead.
 func (*SettledAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SettledAck) GetBindingId() string {
@@ -3038,14 +3186,17 @@ type Delivery struct {
 	KeepLog   bool `protobuf:"varint,12,opt,name=keep_log,json=keepLog,proto3" json:"keep_log,omitempty"`
 	KeepInput bool `protobuf:"varint,13,opt,name=keep_input,json=keepInput,proto3" json:"keep_input,omitempty"`
 	// limited says that the producer applies a declaration of the job's task.
-	Limited       bool `protobuf:"varint,14,opt,name=limited,proto3" json:"limited,omitempty"`
+	Limited bool `protobuf:"varint,14,opt,name=limited,proto3" json:"limited,omitempty"`
+	// applied has the bits of protocol.Applied. It is 0 from a producer of 0.8.
+	Applied       uint32 `protobuf:"varint,15,opt,name=applied,proto3" json:"applied,omitempty"`
+	Locks         *Locks `protobuf:"bytes,16,opt,name=locks,proto3" json:"locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3208,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3221,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Delivery) GetWorkerSeq() int64 {
@@ -3171,6 +3322,20 @@ func (x *Delivery) GetLimited() bool {
 	return false
 }
 
+func (x *Delivery) GetApplied() uint32 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+func (x *Delivery) GetLocks() *Locks {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
 type SequencedMessage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BindingId     string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
@@ -3181,7 +3346,7 @@ type SequencedMessage struct {
 
 func (x *SequencedMessage) Reset() {
 	*x = SequencedMessage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3358,7 @@ func (x *SequencedMessage) String() string {
 func (*SequencedMessage) ProtoMessage() {}
 
 func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3371,7 @@ func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SequencedMessage.ProtoReflect.Descriptor instead.
 func (*SequencedMessage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SequencedMessage) GetBindingId() string {
@@ -3233,7 +3398,7 @@ type HandBack struct {
 
 func (x *HandBack) Reset() {
 	*x = HandBack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3245,7 +3410,7 @@ func (x *HandBack) String() string {
 func (*HandBack) ProtoMessage() {}
 
 func (x *HandBack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3258,7 +3423,7 @@ func (x *HandBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandBack.ProtoReflect.Descriptor instead.
 func (*HandBack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *HandBack) GetBindingId() string {
@@ -3285,7 +3450,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3462,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3475,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Drain) GetBindingId() string {
@@ -3342,7 +3507,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3519,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3532,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Heartbeat) GetBindingId() string {
@@ -3417,7 +3582,7 @@ type BindingEnded struct {
 
 func (x *BindingEnded) Reset() {
 	*x = BindingEnded{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3594,7 @@ func (x *BindingEnded) String() string {
 func (*BindingEnded) ProtoMessage() {}
 
 func (x *BindingEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3607,7 @@ func (x *BindingEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingEnded.ProtoReflect.Descriptor instead.
 func (*BindingEnded) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BindingEnded) GetBindingId() string {
@@ -3481,7 +3646,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3493,7 +3658,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3506,7 +3671,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
 }
 
 type CordonIfIdleRequest struct {
@@ -3519,7 +3684,7 @@ type CordonIfIdleRequest struct {
 
 func (x *CordonIfIdleRequest) Reset() {
 	*x = CordonIfIdleRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3531,7 +3696,7 @@ func (x *CordonIfIdleRequest) String() string {
 func (*CordonIfIdleRequest) ProtoMessage() {}
 
 func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3544,7 +3709,7 @@ func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleRequest.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CordonIfIdleRequest) GetExpectedPodUid() string {
@@ -3564,7 +3729,7 @@ type CordonIfIdleReply struct {
 
 func (x *CordonIfIdleReply) Reset() {
 	*x = CordonIfIdleReply{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3576,7 +3741,7 @@ func (x *CordonIfIdleReply) String() string {
 func (*CordonIfIdleReply) ProtoMessage() {}
 
 func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3589,7 +3754,7 @@ func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleReply.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleReply) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CordonIfIdleReply) GetCordoned() bool {
@@ -3621,7 +3786,7 @@ type StartDrainRequest struct {
 
 func (x *StartDrainRequest) Reset() {
 	*x = StartDrainRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3633,7 +3798,7 @@ func (x *StartDrainRequest) String() string {
 func (*StartDrainRequest) ProtoMessage() {}
 
 func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3646,7 +3811,7 @@ func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDrainRequest.ProtoReflect.Descriptor instead.
 func (*StartDrainRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StartDrainRequest) GetExpectedPodUid() string {
@@ -3679,7 +3844,7 @@ type UncordonRequest struct {
 
 func (x *UncordonRequest) Reset() {
 	*x = UncordonRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3856,7 @@ func (x *UncordonRequest) String() string {
 func (*UncordonRequest) ProtoMessage() {}
 
 func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3869,7 @@ func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncordonRequest.ProtoReflect.Descriptor instead.
 func (*UncordonRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UncordonRequest) GetExpectedPodUid() string {
@@ -3741,7 +3906,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3753,7 +3918,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3766,7 +3931,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WorkerStatus) GetPodUid() string {
@@ -3878,7 +4043,7 @@ type ExtendedJob struct {
 
 func (x *ExtendedJob) Reset() {
 	*x = ExtendedJob{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +4055,7 @@ func (x *ExtendedJob) String() string {
 func (*ExtendedJob) ProtoMessage() {}
 
 func (x *ExtendedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +4068,7 @@ func (x *ExtendedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendedJob.ProtoReflect.Descriptor instead.
 func (*ExtendedJob) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ExtendedJob) GetFlow() string {
@@ -4074,7 +4239,7 @@ type FlowStats struct {
 
 func (x *FlowStats) Reset() {
 	*x = FlowStats{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4251,7 @@ func (x *FlowStats) String() string {
 func (*FlowStats) ProtoMessage() {}
 
 func (x *FlowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4264,7 @@ func (x *FlowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStats.ProtoReflect.Descriptor instead.
 func (*FlowStats) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FlowStats) GetNamespace() string {
@@ -4730,7 +4895,7 @@ type HeldStep struct {
 
 func (x *HeldStep) Reset() {
 	*x = HeldStep{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4742,7 +4907,7 @@ func (x *HeldStep) String() string {
 func (*HeldStep) ProtoMessage() {}
 
 func (x *HeldStep) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4755,7 +4920,7 @@ func (x *HeldStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStep.ProtoReflect.Descriptor instead.
 func (*HeldStep) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *HeldStep) GetBatch() string {
@@ -4818,7 +4983,7 @@ type RevisionRecord struct {
 
 func (x *RevisionRecord) Reset() {
 	*x = RevisionRecord{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4830,7 +4995,7 @@ func (x *RevisionRecord) String() string {
 func (*RevisionRecord) ProtoMessage() {}
 
 func (x *RevisionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4843,7 +5008,7 @@ func (x *RevisionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevisionRecord.ProtoReflect.Descriptor instead.
 func (*RevisionRecord) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RevisionRecord) GetPool() string {
@@ -4900,7 +5065,7 @@ type BatchSize struct {
 
 func (x *BatchSize) Reset() {
 	*x = BatchSize{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +5077,7 @@ func (x *BatchSize) String() string {
 func (*BatchSize) ProtoMessage() {}
 
 func (x *BatchSize) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4925,7 +5090,7 @@ func (x *BatchSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSize.ProtoReflect.Descriptor instead.
 func (*BatchSize) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BatchSize) GetName() string {
@@ -4965,7 +5130,7 @@ type TroubledKeys struct {
 
 func (x *TroubledKeys) Reset() {
 	*x = TroubledKeys{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4977,7 +5142,7 @@ func (x *TroubledKeys) String() string {
 func (*TroubledKeys) ProtoMessage() {}
 
 func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4990,7 +5155,7 @@ func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TroubledKeys.ProtoReflect.Descriptor instead.
 func (*TroubledKeys) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TroubledKeys) GetFailing() string {
@@ -5043,7 +5208,7 @@ type Executions struct {
 
 func (x *Executions) Reset() {
 	*x = Executions{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5055,7 +5220,7 @@ func (x *Executions) String() string {
 func (*Executions) ProtoMessage() {}
 
 func (x *Executions) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5068,7 +5233,7 @@ func (x *Executions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executions.ProtoReflect.Descriptor instead.
 func (*Executions) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Executions) GetCount() uint64 {
@@ -5112,7 +5277,7 @@ type OldSnapshot struct {
 
 func (x *OldSnapshot) Reset() {
 	*x = OldSnapshot{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5289,7 @@ func (x *OldSnapshot) String() string {
 func (*OldSnapshot) ProtoMessage() {}
 
 func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5302,7 @@ func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldSnapshot.ProtoReflect.Descriptor instead.
 func (*OldSnapshot) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *OldSnapshot) GetHolder() string {
@@ -5169,7 +5334,7 @@ type VolumeUsage struct {
 
 func (x *VolumeUsage) Reset() {
 	*x = VolumeUsage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5181,7 +5346,7 @@ func (x *VolumeUsage) String() string {
 func (*VolumeUsage) ProtoMessage() {}
 
 func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5359,7 @@ func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeUsage.ProtoReflect.Descriptor instead.
 func (*VolumeUsage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *VolumeUsage) GetSizeBytes() int64 {
@@ -5243,7 +5408,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5255,7 +5420,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5268,7 +5433,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *QueuePosition) GetRecoverNonce() int64 {
@@ -5297,7 +5462,7 @@ type QueueLoss struct {
 
 func (x *QueueLoss) Reset() {
 	*x = QueueLoss{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5309,7 +5474,7 @@ func (x *QueueLoss) String() string {
 func (*QueueLoss) ProtoMessage() {}
 
 func (x *QueueLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5322,7 +5487,7 @@ func (x *QueueLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoss.ProtoReflect.Descriptor instead.
 func (*QueueLoss) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *QueueLoss) GetRecoverNonce() int64 {
@@ -5384,7 +5549,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5396,7 +5561,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5409,7 +5574,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SourceStatus) GetName() string {
@@ -5545,7 +5710,7 @@ type SourceJobs struct {
 
 func (x *SourceJobs) Reset() {
 	*x = SourceJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5557,7 +5722,7 @@ func (x *SourceJobs) String() string {
 func (*SourceJobs) ProtoMessage() {}
 
 func (x *SourceJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5570,7 +5735,7 @@ func (x *SourceJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceJobs.ProtoReflect.Descriptor instead.
 func (*SourceJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SourceJobs) GetUnfinished() int64 {
@@ -5634,7 +5799,7 @@ type SourceConsumer struct {
 
 func (x *SourceConsumer) Reset() {
 	*x = SourceConsumer{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5646,7 +5811,7 @@ func (x *SourceConsumer) String() string {
 func (*SourceConsumer) ProtoMessage() {}
 
 func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5659,7 +5824,7 @@ func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceConsumer.ProtoReflect.Descriptor instead.
 func (*SourceConsumer) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SourceConsumer) GetName() string {
@@ -5704,7 +5869,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5716,7 +5881,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5729,7 +5894,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -5821,7 +5986,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5833,7 +5998,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5846,7 +6011,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -5884,7 +6049,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5896,7 +6061,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5909,7 +6074,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -5946,7 +6111,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5958,7 +6123,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5971,7 +6136,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -6015,7 +6180,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6027,7 +6192,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6040,7 +6205,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -6105,7 +6270,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6117,7 +6282,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6130,7 +6295,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -6258,7 +6423,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6435,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6448,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -6321,7 +6486,7 @@ type WorkerFailure struct {
 
 func (x *WorkerFailure) Reset() {
 	*x = WorkerFailure{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6333,7 +6498,7 @@ func (x *WorkerFailure) String() string {
 func (*WorkerFailure) ProtoMessage() {}
 
 func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6346,7 +6511,7 @@ func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerFailure.ProtoReflect.Descriptor instead.
 func (*WorkerFailure) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WorkerFailure) GetPodUid() string {
@@ -6385,7 +6550,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6397,7 +6562,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6410,7 +6575,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{68}
 }
 
 type MemberStatus struct {
@@ -6427,7 +6592,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6439,7 +6604,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6452,7 +6617,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{67}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -6491,7 +6656,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6503,7 +6668,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6516,7 +6681,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{68}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{70}
 }
 
 type ScaleMetricsUpdate struct {
@@ -6535,7 +6700,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[69]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6712,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[69]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6725,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{69}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -6618,7 +6783,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[70]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6630,7 +6795,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[70]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6643,7 +6808,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{70}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -6816,7 +6981,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x02 \x01(\tR\tmessageId\x12\x1b\n" +
-	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\x87\x03\n" +
+	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\xc7\x03\n" +
 	"\x10RegisterConsumer\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x05R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x17\n" +
@@ -6832,7 +6997,17 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	" \x01(\x05R\x0fmaxPayloadBytes\x12\"\n" +
 	"\fcapabilities\x18\v \x03(\tR\fcapabilities\x12\x14\n" +
 	"\x05level\x18\f \x01(\x05R\x05level\x12\x14\n" +
-	"\x05tasks\x18\r \x01(\fR\x05tasks\"\xef\x01\n" +
+	"\x05tasks\x18\r \x01(\fR\x05tasks\x12>\n" +
+	"\tabandoned\x18\x0e \x03(\v2 .workpulling.v1.AbandonedHandlerR\tabandoned\"\\\n" +
+	"\x10AbandonedHandler\x12\x1b\n" +
+	"\tstore_seq\x18\x01 \x01(\x03R\bstoreSeq\x12+\n" +
+	"\x05locks\x18\x02 \x01(\v2\x15.workpulling.v1.LocksR\x05locks\"i\n" +
+	"\x05Locks\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\x06R\x04name\x12\x12\n" +
+	"\x04task\x18\x03 \x01(\x06R\x04task\x12\x10\n" +
+	"\x03per\x18\x04 \x01(\x06R\x03per\x12\x14\n" +
+	"\x05value\x18\x05 \x01(\x06R\x05value\"\xef\x01\n" +
 	"\x05Claim\x12\x1b\n" +
 	"\tstore_seq\x18\x01 \x01(\x03R\bstoreSeq\x12\x1d\n" +
 	"\n" +
@@ -6901,7 +7076,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vterminating\x18\x14 \x01(\bR\vterminating\x12\x1f\n" +
 	"\vhang_policy\x18\x15 \x01(\tR\n" +
 	"hangPolicy\x12\x18\n" +
-	"\areplace\x18\x1e \x01(\rR\areplace\"\x8e\x05\n" +
+	"\areplace\x18\x1e \x01(\rR\areplace\"\xaf\x05\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +
@@ -6921,7 +7096,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\fmax_attempts\x18\x1f \x01(\x05R\vmaxAttempts\x121\n" +
 	"\abackoff\x18  \x01(\v2\x17.workpulling.v1.BackoffR\abackoff\x12!\n" +
 	"\fshared_crash\x18! \x01(\bR\vsharedCrash\x128\n" +
-	"\ahistory\x18\" \x01(\v2\x1e.workpulling.v1.AttemptHistoryR\ahistory\"r\n" +
+	"\ahistory\x18\" \x01(\v2\x1e.workpulling.v1.AttemptHistoryR\ahistory\x12\x1f\n" +
+	"\vasked_delay\x18# \x01(\bR\n" +
+	"askedDelay\"r\n" +
 	"\x0eAttemptHistory\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\fR\x03log\x12\x19\n" +
 	"\blog_size\x18\x02 \x01(\x03R\alogSize\x12\x14\n" +
@@ -6977,7 +7154,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x03R\x04upTo\x12\x14\n" +
-	"\x05above\x18\x03 \x03(\x03R\x05above\"\xf8\x03\n" +
+	"\x05above\x18\x03 \x03(\x03R\x05above\"\xbf\x04\n" +
 	"\bDelivery\x12\x1d\n" +
 	"\n" +
 	"worker_seq\x18\x01 \x01(\x03R\tworkerSeq\x12\x1b\n" +
@@ -6997,7 +7174,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\bkeep_log\x18\f \x01(\bR\akeepLog\x12\x1d\n" +
 	"\n" +
 	"keep_input\x18\r \x01(\bR\tkeepInput\x12\x18\n" +
-	"\alimited\x18\x0e \x01(\bR\alimited\"k\n" +
+	"\alimited\x18\x0e \x01(\bR\alimited\x12\x18\n" +
+	"\aapplied\x18\x0f \x01(\rR\aapplied\x12+\n" +
+	"\x05locks\x18\x10 \x01(\v2\x15.workpulling.v1.LocksR\x05locks\"k\n" +
 	"\x10SequencedMessage\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x128\n" +
@@ -7390,7 +7569,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -7409,85 +7588,87 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*Refused)(nil),                  // 14: workpulling.v1.Refused
 	(*DeliveryConfirmed)(nil),        // 15: workpulling.v1.DeliveryConfirmed
 	(*RegisterConsumer)(nil),         // 16: workpulling.v1.RegisterConsumer
-	(*Claim)(nil),                    // 17: workpulling.v1.Claim
-	(*RegistrationAck)(nil),          // 18: workpulling.v1.RegistrationAck
-	(*Adopted)(nil),                  // 19: workpulling.v1.Adopted
-	(*ClaimsEnded)(nil),              // 20: workpulling.v1.ClaimsEnded
-	(*ClaimRef)(nil),                 // 21: workpulling.v1.ClaimRef
-	(*RegistrationRefused)(nil),      // 22: workpulling.v1.RegistrationRefused
-	(*Request)(nil),                  // 23: workpulling.v1.Request
-	(*Slots)(nil),                    // 24: workpulling.v1.Slots
-	(*Settlement)(nil),               // 25: workpulling.v1.Settlement
-	(*AttemptHistory)(nil),           // 26: workpulling.v1.AttemptHistory
-	(*Backoff)(nil),                  // 27: workpulling.v1.Backoff
-	(*Output)(nil),                   // 28: workpulling.v1.Output
-	(*Progress)(nil),                 // 29: workpulling.v1.Progress
-	(*JobReport)(nil),                // 30: workpulling.v1.JobReport
-	(*CheckpointAck)(nil),            // 31: workpulling.v1.CheckpointAck
-	(*CancelJobs)(nil),               // 32: workpulling.v1.CancelJobs
-	(*Ack)(nil),                      // 33: workpulling.v1.Ack
-	(*SettledAck)(nil),               // 34: workpulling.v1.SettledAck
-	(*Delivery)(nil),                 // 35: workpulling.v1.Delivery
-	(*SequencedMessage)(nil),         // 36: workpulling.v1.SequencedMessage
-	(*HandBack)(nil),                 // 37: workpulling.v1.HandBack
-	(*Drain)(nil),                    // 38: workpulling.v1.Drain
-	(*Heartbeat)(nil),                // 39: workpulling.v1.Heartbeat
-	(*BindingEnded)(nil),             // 40: workpulling.v1.BindingEnded
-	(*GetStatusRequest)(nil),         // 41: workpulling.v1.GetStatusRequest
-	(*CordonIfIdleRequest)(nil),      // 42: workpulling.v1.CordonIfIdleRequest
-	(*CordonIfIdleReply)(nil),        // 43: workpulling.v1.CordonIfIdleReply
-	(*StartDrainRequest)(nil),        // 44: workpulling.v1.StartDrainRequest
-	(*UncordonRequest)(nil),          // 45: workpulling.v1.UncordonRequest
-	(*WorkerStatus)(nil),             // 46: workpulling.v1.WorkerStatus
-	(*ExtendedJob)(nil),              // 47: workpulling.v1.ExtendedJob
-	(*FlowStats)(nil),                // 48: workpulling.v1.FlowStats
-	(*HeldStep)(nil),                 // 49: workpulling.v1.HeldStep
-	(*RevisionRecord)(nil),           // 50: workpulling.v1.RevisionRecord
-	(*BatchSize)(nil),                // 51: workpulling.v1.BatchSize
-	(*TroubledKeys)(nil),             // 52: workpulling.v1.TroubledKeys
-	(*Executions)(nil),               // 53: workpulling.v1.Executions
-	(*OldSnapshot)(nil),              // 54: workpulling.v1.OldSnapshot
-	(*VolumeUsage)(nil),              // 55: workpulling.v1.VolumeUsage
-	(*QueuePosition)(nil),            // 56: workpulling.v1.QueuePosition
-	(*QueueLoss)(nil),                // 57: workpulling.v1.QueueLoss
-	(*SourceStatus)(nil),             // 58: workpulling.v1.SourceStatus
-	(*SourceJobs)(nil),               // 59: workpulling.v1.SourceJobs
-	(*SourceConsumer)(nil),           // 60: workpulling.v1.SourceConsumer
-	(*JobCounts)(nil),                // 61: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 62: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 63: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 64: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 65: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 66: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 67: workpulling.v1.FlowStatsAck
-	(*WorkerFailure)(nil),            // 68: workpulling.v1.WorkerFailure
-	(*LookRequest)(nil),              // 69: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 70: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 71: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 72: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 73: workpulling.v1.ScaleNumbers
-	nil,                              // 74: workpulling.v1.Job.HeadersEntry
-	nil,                              // 75: workpulling.v1.FlowStats.ExecutionsEntry
-	(*ScheduleProblem)(nil),          // 76: workpulling.v1.ScheduleProblem
-	(*LimitedTask)(nil),              // 77: workpulling.v1.LimitedTask
+	(*AbandonedHandler)(nil),         // 17: workpulling.v1.AbandonedHandler
+	(*Locks)(nil),                    // 18: workpulling.v1.Locks
+	(*Claim)(nil),                    // 19: workpulling.v1.Claim
+	(*RegistrationAck)(nil),          // 20: workpulling.v1.RegistrationAck
+	(*Adopted)(nil),                  // 21: workpulling.v1.Adopted
+	(*ClaimsEnded)(nil),              // 22: workpulling.v1.ClaimsEnded
+	(*ClaimRef)(nil),                 // 23: workpulling.v1.ClaimRef
+	(*RegistrationRefused)(nil),      // 24: workpulling.v1.RegistrationRefused
+	(*Request)(nil),                  // 25: workpulling.v1.Request
+	(*Slots)(nil),                    // 26: workpulling.v1.Slots
+	(*Settlement)(nil),               // 27: workpulling.v1.Settlement
+	(*AttemptHistory)(nil),           // 28: workpulling.v1.AttemptHistory
+	(*Backoff)(nil),                  // 29: workpulling.v1.Backoff
+	(*Output)(nil),                   // 30: workpulling.v1.Output
+	(*Progress)(nil),                 // 31: workpulling.v1.Progress
+	(*JobReport)(nil),                // 32: workpulling.v1.JobReport
+	(*CheckpointAck)(nil),            // 33: workpulling.v1.CheckpointAck
+	(*CancelJobs)(nil),               // 34: workpulling.v1.CancelJobs
+	(*Ack)(nil),                      // 35: workpulling.v1.Ack
+	(*SettledAck)(nil),               // 36: workpulling.v1.SettledAck
+	(*Delivery)(nil),                 // 37: workpulling.v1.Delivery
+	(*SequencedMessage)(nil),         // 38: workpulling.v1.SequencedMessage
+	(*HandBack)(nil),                 // 39: workpulling.v1.HandBack
+	(*Drain)(nil),                    // 40: workpulling.v1.Drain
+	(*Heartbeat)(nil),                // 41: workpulling.v1.Heartbeat
+	(*BindingEnded)(nil),             // 42: workpulling.v1.BindingEnded
+	(*GetStatusRequest)(nil),         // 43: workpulling.v1.GetStatusRequest
+	(*CordonIfIdleRequest)(nil),      // 44: workpulling.v1.CordonIfIdleRequest
+	(*CordonIfIdleReply)(nil),        // 45: workpulling.v1.CordonIfIdleReply
+	(*StartDrainRequest)(nil),        // 46: workpulling.v1.StartDrainRequest
+	(*UncordonRequest)(nil),          // 47: workpulling.v1.UncordonRequest
+	(*WorkerStatus)(nil),             // 48: workpulling.v1.WorkerStatus
+	(*ExtendedJob)(nil),              // 49: workpulling.v1.ExtendedJob
+	(*FlowStats)(nil),                // 50: workpulling.v1.FlowStats
+	(*HeldStep)(nil),                 // 51: workpulling.v1.HeldStep
+	(*RevisionRecord)(nil),           // 52: workpulling.v1.RevisionRecord
+	(*BatchSize)(nil),                // 53: workpulling.v1.BatchSize
+	(*TroubledKeys)(nil),             // 54: workpulling.v1.TroubledKeys
+	(*Executions)(nil),               // 55: workpulling.v1.Executions
+	(*OldSnapshot)(nil),              // 56: workpulling.v1.OldSnapshot
+	(*VolumeUsage)(nil),              // 57: workpulling.v1.VolumeUsage
+	(*QueuePosition)(nil),            // 58: workpulling.v1.QueuePosition
+	(*QueueLoss)(nil),                // 59: workpulling.v1.QueueLoss
+	(*SourceStatus)(nil),             // 60: workpulling.v1.SourceStatus
+	(*SourceJobs)(nil),               // 61: workpulling.v1.SourceJobs
+	(*SourceConsumer)(nil),           // 62: workpulling.v1.SourceConsumer
+	(*JobCounts)(nil),                // 63: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 64: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 65: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 66: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 67: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 68: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 69: workpulling.v1.FlowStatsAck
+	(*WorkerFailure)(nil),            // 70: workpulling.v1.WorkerFailure
+	(*LookRequest)(nil),              // 71: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 72: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 73: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 74: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 75: workpulling.v1.ScaleNumbers
+	nil,                              // 76: workpulling.v1.Job.HeadersEntry
+	nil,                              // 77: workpulling.v1.FlowStats.ExecutionsEntry
+	(*ScheduleProblem)(nil),          // 78: workpulling.v1.ScheduleProblem
+	(*LimitedTask)(nil),              // 79: workpulling.v1.LimitedTask
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
-	23, // 1: workpulling.v1.WorkerFrame.request:type_name -> workpulling.v1.Request
-	33, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
-	38, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
-	39, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	30, // 5: workpulling.v1.WorkerFrame.report:type_name -> workpulling.v1.JobReport
-	18, // 6: workpulling.v1.ControllerFrame.registration_ack:type_name -> workpulling.v1.RegistrationAck
-	22, // 7: workpulling.v1.ControllerFrame.registration_refused:type_name -> workpulling.v1.RegistrationRefused
-	36, // 8: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
-	34, // 9: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
-	37, // 10: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
-	39, // 11: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	40, // 12: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
-	20, // 13: workpulling.v1.ControllerFrame.claims_ended:type_name -> workpulling.v1.ClaimsEnded
-	32, // 14: workpulling.v1.ControllerFrame.cancel:type_name -> workpulling.v1.CancelJobs
-	31, // 15: workpulling.v1.ControllerFrame.checkpoint_ack:type_name -> workpulling.v1.CheckpointAck
+	25, // 1: workpulling.v1.WorkerFrame.request:type_name -> workpulling.v1.Request
+	35, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
+	40, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
+	41, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	32, // 5: workpulling.v1.WorkerFrame.report:type_name -> workpulling.v1.JobReport
+	20, // 6: workpulling.v1.ControllerFrame.registration_ack:type_name -> workpulling.v1.RegistrationAck
+	24, // 7: workpulling.v1.ControllerFrame.registration_refused:type_name -> workpulling.v1.RegistrationRefused
+	38, // 8: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
+	36, // 9: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
+	39, // 10: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
+	41, // 11: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	42, // 12: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
+	22, // 13: workpulling.v1.ControllerFrame.claims_ended:type_name -> workpulling.v1.ClaimsEnded
+	34, // 14: workpulling.v1.ControllerFrame.cancel:type_name -> workpulling.v1.CancelJobs
+	33, // 15: workpulling.v1.ControllerFrame.checkpoint_ack:type_name -> workpulling.v1.CheckpointAck
 	11, // 16: workpulling.v1.ProducerFrame.produced:type_name -> workpulling.v1.Produced
 	13, // 17: workpulling.v1.ProducerFrame.stored_ack:type_name -> workpulling.v1.StoredAck
 	7,  // 18: workpulling.v1.ProducerFrame.batch:type_name -> workpulling.v1.ProducerBatch
@@ -7500,75 +7681,78 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	74, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	76, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
-	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
-	1,  // 32: workpulling.v1.Claim.state:type_name -> workpulling.v1.ClaimState
-	28, // 33: workpulling.v1.Claim.output:type_name -> workpulling.v1.Output
-	19, // 34: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
-	21, // 35: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
-	24, // 36: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
-	2,  // 37: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
-	28, // 38: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
-	27, // 39: workpulling.v1.Settlement.backoff:type_name -> workpulling.v1.Backoff
-	26, // 40: workpulling.v1.Settlement.history:type_name -> workpulling.v1.AttemptHistory
-	29, // 41: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
-	25, // 42: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
-	24, // 43: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
-	9,  // 44: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
-	35, // 45: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
-	24, // 46: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
-	46, // 47: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	47, // 48: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
-	66, // 49: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	64, // 50: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	65, // 51: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	63, // 52: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	62, // 53: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	61, // 54: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	58, // 55: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
-	56, // 56: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
-	57, // 57: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
-	55, // 58: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
-	54, // 59: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	75, // 60: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
-	52, // 61: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
-	51, // 62: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
-	50, // 63: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
-	76, // 64: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
-	76, // 65: workpulling.v1.FlowStats.schedule_warnings:type_name -> workpulling.v1.ScheduleProblem
-	49, // 66: workpulling.v1.FlowStats.held_step:type_name -> workpulling.v1.HeldStep
-	77, // 67: workpulling.v1.FlowStats.limited_tasks:type_name -> workpulling.v1.LimitedTask
-	59, // 68: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	60, // 69: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	68, // 70: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	73, // 71: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	73, // 72: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	53, // 73: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 74: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 75: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	41, // 76: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	42, // 77: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	44, // 78: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	45, // 79: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	69, // 80: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	48, // 81: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	71, // 82: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 83: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 84: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	46, // 85: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	43, // 86: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	46, // 87: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	46, // 88: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	70, // 89: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	67, // 90: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	72, // 91: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	83, // [83:92] is the sub-list for method output_type
-	74, // [74:83] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	19, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
+	17, // 32: workpulling.v1.RegisterConsumer.abandoned:type_name -> workpulling.v1.AbandonedHandler
+	18, // 33: workpulling.v1.AbandonedHandler.locks:type_name -> workpulling.v1.Locks
+	1,  // 34: workpulling.v1.Claim.state:type_name -> workpulling.v1.ClaimState
+	30, // 35: workpulling.v1.Claim.output:type_name -> workpulling.v1.Output
+	21, // 36: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
+	23, // 37: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
+	26, // 38: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
+	2,  // 39: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
+	30, // 40: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
+	29, // 41: workpulling.v1.Settlement.backoff:type_name -> workpulling.v1.Backoff
+	28, // 42: workpulling.v1.Settlement.history:type_name -> workpulling.v1.AttemptHistory
+	31, // 43: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
+	27, // 44: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
+	26, // 45: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
+	9,  // 46: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
+	18, // 47: workpulling.v1.Delivery.locks:type_name -> workpulling.v1.Locks
+	37, // 48: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
+	26, // 49: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
+	48, // 50: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
+	49, // 51: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
+	68, // 52: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	66, // 53: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	67, // 54: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	65, // 55: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	64, // 56: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	63, // 57: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	60, // 58: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	58, // 59: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
+	59, // 60: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
+	57, // 61: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
+	56, // 62: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
+	77, // 63: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
+	54, // 64: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
+	53, // 65: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
+	52, // 66: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
+	78, // 67: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
+	78, // 68: workpulling.v1.FlowStats.schedule_warnings:type_name -> workpulling.v1.ScheduleProblem
+	51, // 69: workpulling.v1.FlowStats.held_step:type_name -> workpulling.v1.HeldStep
+	79, // 70: workpulling.v1.FlowStats.limited_tasks:type_name -> workpulling.v1.LimitedTask
+	61, // 71: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	62, // 72: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	70, // 73: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	75, // 74: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	75, // 75: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	55, // 76: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 77: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 78: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	43, // 79: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	44, // 80: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	46, // 81: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	47, // 82: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	71, // 83: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	50, // 84: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	73, // 85: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 86: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 87: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	48, // 88: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	45, // 89: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	48, // 90: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	48, // 91: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	72, // 92: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	69, // 93: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	74, // 94: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	86, // [86:95] is the sub-list for method output_type
+	77, // [77:86] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -7610,17 +7794,17 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_DeliveryConfirmed)(nil),
 		(*GrantFrame_Batch)(nil),
 	}
-	file_protocol_v1_workpulling_proto_msgTypes[41].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[55].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[56].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[43].OneofWrappers = []any{}
 	file_protocol_v1_workpulling_proto_msgTypes[57].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[58].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   73,
+			NumMessages:   75,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

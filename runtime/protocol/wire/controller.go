@@ -64,6 +64,8 @@ func encodeDelivery(out *pb.Delivery, d *protocol.Delivery) {
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.WorkerSeq, d.StoreSeq, int32(d.Attempt), d.Redelivered
 	out.LastAttempt = d.LastAttempt
 	out.Limited = d.Limited
+	out.Applied = uint32(d.Applied)
+	out.Locks = encodeLocks(d.Locks)
 	out.KeepLog = d.History.Logs
 	out.KeepInput = d.History.Inputs
 	out.StartWithinMilliseconds, out.MaxResultBytes = timetext.Milliseconds(d.StartWithin), int32(d.MaxResultBytes)
@@ -212,6 +214,8 @@ func decodeDelivery(out *protocol.Delivery, d *pb.Delivery) {
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.GetWorkerSeq(), d.GetStoreSeq(), int(d.GetAttempt()), d.GetRedelivered()
 	out.LastAttempt = d.GetLastAttempt()
 	out.Limited = d.GetLimited()
+	out.Applied = protocol.Applied(d.GetApplied())
+	out.Locks = decodeLocks(d.GetLocks())
 	out.History.Logs = d.GetKeepLog()
 	out.History.Inputs = d.GetKeepInput()
 	out.Job.MessageID, out.Job.Headers, out.Job.Payload = job.GetMessageId(), job.GetHeaders(), job.GetPayload()

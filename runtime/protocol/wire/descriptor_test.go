@@ -68,7 +68,7 @@ func (f *filler) value(field protoreflect.FieldDescriptor, empty protoreflect.Va
 		return protoreflect.ValueOfInt64(int64(f.last) << 40)
 	case protoreflect.Uint32Kind:
 		return protoreflect.ValueOfUint32(uint32(f.last))
-	case protoreflect.Uint64Kind:
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return protoreflect.ValueOfUint64(uint64(f.last) << 40)
 	case protoreflect.DoubleKind:
 		return protoreflect.ValueOfFloat64(float64(f.last))

@@ -56,7 +56,7 @@ func workerText(frame *pb.WorkerFrame) bool {
 }
 
 func appDeliveryText(d *appv1.Delivery) bool {
-	return valid(d.GetMessageId(), d.GetNamespace(), d.GetFlow()) &&
+	return valid(d.GetMessageId(), d.GetNamespace(), d.GetFlow(), d.GetApplied()) &&
 		all(d.GetHeaders(), func(h *appv1.Header) bool { return valid(h.GetKey(), h.GetValue()) })
 }
 

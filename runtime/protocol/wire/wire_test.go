@@ -31,7 +31,7 @@ var fromWorker = []protocol.FromWorker{
 	}},
 	protocol.Request{BindingRef: ref, ConfirmedSeq: 3, RequestUpTo: 53, StartedSeq: 4, ViaTimeout: true, Slots: protocol.Slots{Total: 4}},
 	protocol.Ack{BindingRef: ref, Slots: protocol.Slots{Terminating: true}, Settlements: []protocol.Settlement{
-		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Delayed, Drained: true},
+		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Delayed, Drained: true, AskedDelay: true},
 	}},
 	protocol.Ack{BindingRef: ref, StartedSeq: 9, Settlements: []protocol.Settlement{
 		{WorkerSeq: 4, MessageID: "job-1", Attempt: 1, Outcome: protocol.Confirmed},
@@ -50,7 +50,8 @@ var fromWorker = []protocol.FromWorker{
 		}},
 	}},
 	protocol.RegisterConsumer{
-		Version: 1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 1, Level: protocol.Level,
+		Abandoned: []protocol.AbandonedHandler{{StoreSeq: 3}, {StoreSeq: 4, Locks: protocol.Locks{Key: 1, Name: 2, Task: 3, Per: 4, Value: 5}}},
+		Version:   1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 1, Level: protocol.Level,
 	},
 	protocol.Ack{BindingRef: ref, Settlements: []protocol.Settlement{
 		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Confirmed, Duration: time.Minute, Output: &protocol.Output{ContentType: "a/b", Body: []byte("ok"), Size: 2}},
@@ -86,6 +87,7 @@ var toWorker = []protocol.ToWorker{
 		Capabilities: protocol.AllCapabilities,
 	},
 	protocol.SequencedMessage{BindingID: "b", Deliveries: []protocol.Delivery{{
+		Applied: protocol.AppliedKnown | protocol.AppliedOnce, Locks: &protocol.Locks{Key: 1, Name: 2, Task: 3, Per: 4, Value: 5},
 		WorkerSeq: 1, StoreSeq: 7, Attempt: 2, StartWithin: time.Minute, MaxResultBytes: 99,
 		Job: protocol.Job{MessageID: "a", Payload: []byte("x"), Checkpoint: []byte("state")},
 	}}},

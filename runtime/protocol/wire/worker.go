@@ -18,7 +18,8 @@ func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 	case protocol.RegisterConsumer:
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Register{Register: &pb.RegisterConsumer{
 			Version: int32(m.Version), Nonce: m.Nonce, PodUid: m.Incarnation.PodUID, BootNonce: m.Incarnation.BootNonce, Window: int32(m.Window),
-			Claims: encodeClaims(m.Claims), Epoch: m.Epoch, Queue: m.Queue, Watermark: m.Watermark, MaxPayloadBytes: int32(m.MaxPayloadBytes),
+			Abandoned: encodeAbandoned(m.Abandoned),
+			Claims:    encodeClaims(m.Claims), Epoch: m.Epoch, Queue: m.Queue, Watermark: m.Watermark, MaxPayloadBytes: int32(m.MaxPayloadBytes),
 			Level: int32(m.Level), Capabilities: workerCapabilities, Tasks: m.Tasks.JSON(),
 		}}}}
 	case protocol.Request:
@@ -92,6 +93,7 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		size += cost
 		out := appendEmpty(&ack.Settlements)
 		out.Drained = s.Drained
+		out.AskedDelay = s.AskedDelay
 		out.WorkerSeq, out.MessageId, out.Attempt, out.Outcome = s.WorkerSeq, s.MessageID, int32(s.Attempt), pb.Outcome(s.Outcome)
 		out.Reason, out.RetryAfterMilliseconds, out.Interrupted = reason, timetext.Milliseconds(s.RetryAfter), s.Interrupted
 		out.OutOfMemory, out.AskedReplacement, out.MaxAttempts = s.OutOfMemory, s.AskedReplacement, s.MaxAttempts
@@ -156,7 +158,8 @@ func decodeRegister(m *pb.RegisterConsumer) (protocol.FromWorker, error) {
 	return protocol.RegisterConsumer{
 		Version: int(m.GetVersion()), Nonce: m.GetNonce(), Window: int(m.GetWindow()),
 		Incarnation: protocol.Incarnation{PodUID: m.GetPodUid(), BootNonce: m.GetBootNonce()}, Claims: claims,
-		Epoch: m.GetEpoch(), Queue: m.GetQueue(), Watermark: m.GetWatermark(), MaxPayloadBytes: int(m.GetMaxPayloadBytes()),
+		Abandoned: decodeAbandoned(m.GetAbandoned()),
+		Epoch:     m.GetEpoch(), Queue: m.GetQueue(), Watermark: m.GetWatermark(), MaxPayloadBytes: int(m.GetMaxPayloadBytes()),
 		Level: level, Tasks: tasks,
 	}, checkIDs("nonce", m.GetNonce(), "pod uid", m.GetPodUid(), "boot nonce", m.GetBootNonce())
 }
@@ -202,7 +205,7 @@ func decodeSettlement(s *pb.Settlement) (protocol.Settlement, error) {
 		Reason: protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
 		Duration: ran, Output: decodeOutput(s.GetOutput()), Drained: s.GetDrained(), OutOfMemory: s.GetOutOfMemory(),
 		AskedReplacement: s.GetAskedReplacement(), MaxAttempts: s.GetMaxAttempts(), Backoff: backoff, SharedCrash: s.GetSharedCrash(),
-		History: decodeHistory(s.GetHistory()),
+		History: decodeHistory(s.GetHistory()), AskedDelay: s.GetAskedDelay(),
 	}
 	return out, out.Validate()
 }

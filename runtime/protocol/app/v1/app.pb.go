@@ -641,7 +641,10 @@ type Delivery struct {
 	MaxLogBytes uint32 `protobuf:"varint,14,opt,name=max_log_bytes,json=maxLogBytes,proto3" json:"max_log_bytes,omitempty"`
 	// limited says that the producer applies the concurrency, rate or failure task of the job's task. Without it, delay the job of a
 	// task that declares one.
-	Limited       bool `protobuf:"varint,15,opt,name=limited,proto3" json:"limited,omitempty"`
+	Limited bool `protobuf:"varint,15,opt,name=limited,proto3" json:"limited,omitempty"`
+	// applied names the options of the app's own table that the producer applies to the job, separated by commas: concurrency,
+	// startsPerSecond, onFailure and attempts, or else "none". It is empty if that is unknown.
+	Applied       string `protobuf:"bytes,16,opt,name=applied,proto3" json:"applied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -779,6 +782,13 @@ func (x *Delivery) GetLimited() bool {
 		return x.Limited
 	}
 	return false
+}
+
+func (x *Delivery) GetApplied() string {
+	if x != nil {
+		return x.Applied
+	}
+	return ""
 }
 
 // Header is one of a delivery.
@@ -1420,7 +1430,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12 \n" +
 	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12&\n" +
 	"\x0fmax_frame_bytes\x18\x05 \x01(\rR\rmaxFrameBytes\x12\"\n" +
-	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\xfc\x03\n" +
+	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\x96\x04\n" +
 	"\bDelivery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -1440,7 +1450,8 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\x10max_result_bytes\x18\f \x01(\rR\x0emaxResultBytes\x12!\n" +
 	"\flast_attempt\x18\r \x01(\bR\vlastAttempt\x12\"\n" +
 	"\rmax_log_bytes\x18\x0e \x01(\rR\vmaxLogBytes\x12\x18\n" +
-	"\alimited\x18\x0f \x01(\bR\alimited\"0\n" +
+	"\alimited\x18\x0f \x01(\bR\alimited\x12\x18\n" +
+	"\aapplied\x18\x10 \x01(\tR\aapplied\"0\n" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"i\n" +
