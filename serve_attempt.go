@@ -72,7 +72,8 @@ func (a *appAttempt) run(d Delivery) {
 		a.cancel(ErrFenced)
 		a.stream.update(a.queueOutcome)
 	}()
-	a.result = runHandler(ctx, a.stream.handler, d, producerView{tasks: a.stream.tasks, limited: a.delivery.GetLimited()})
+	view := producerView{tasks: a.stream.tasks, limited: a.delivery.GetLimited(), applied: protocol.ParseApplied(a.delivery.GetApplied())}
+	a.result = runHandler(ctx, a.stream.handler, d, view)
 	returned = true
 }
 

@@ -28,7 +28,8 @@ type Task[In, Out any] struct {
 
 // TaskOptions are a task's limits. Zero keeps the flow's or worker's value. Durations are 1 ms to 24 h.
 type TaskOptions struct {
-	// Attempts can only lower the flow's limit. Timeout replaces the worker's, but a shutdown does not wait for a longer one.
+	// Attempts can only lower the flow's limit. With 1, a job starts once, unless it delays itself or is redriven.
+	// Timeout replaces the worker's, but a shutdown does not wait for a longer one.
 	// After Timeout, ctx.Err() is context.DeadlineExceeded. ctx has no deadline, because [ExtendTimeout] can move it.
 	Attempts int
 	Timeout  time.Duration
@@ -186,8 +187,10 @@ func (s *taskSet) handle(ctx context.Context, d Delivery) error {
 		return Reject(errors.New("the job names no task; submit it with the task's Submit, or add --type TASK to the command"))
 	case !found:
 		return awaitRollout(fmt.Sprintf("this worker has no task %.100q", name))
-	case hasProducer && task.NeedsProducer() && !view.limited:
+	case hasProducer && !view.applies(task.Task):
 		return view.tasks.awaitLimits(name)
+	case hasProducer && task.Attempts == 1 && view.applied == 0:
+		view.tasks.warnOfRepeats(name)
 	}
 	return task.handler(ctx, d)
 }

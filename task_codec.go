@@ -91,7 +91,7 @@ func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, 
 	}
 	err = jsonv2.Unmarshal(payload, &in, json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
 	if err == nil {
-		return in, nil
+		return in, t.checkPer(payload, in)
 	}
 	// The error may quote the payload, so it stays out of the reason, which the producer logs.
 	SetResult(ctx, textType, []byte(err.Error()))

@@ -13,7 +13,7 @@ import (
 
 // declare returns what the producer has to know about a task.
 func declare[In any](name string, o TaskOptions) (protocol.Task, error) {
-	task := protocol.Task{Name: name, Concurrency: o.Concurrency, Per: o.Per}
+	task := protocol.Task{Name: name, Concurrency: o.Concurrency, Per: o.Per, Attempts: min(o.Attempts, maxAttempts)}
 	if o.Rate != "" {
 		rate, ok := parseRate(o.Rate)
 		if !ok {

@@ -3,6 +3,7 @@ package workpulling
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"sync"
@@ -16,12 +17,14 @@ type taskTable struct {
 	mu       sync.Mutex
 	table    *protocol.TaskTable // nil until a task is known
 	announce func(*protocol.TaskTable)
+	warn     func(message string, keysAndValues ...any)
+	warned   sync.Once
 }
 
 // newTaskTable knows all tasks of a handler that Tasks has returned. A wrapper hides them until it
 // passes a job on, and must not be called with a made-up one.
 func newTaskTable(handler Handler) *taskTable {
-	t := &taskTable{announce: func(*protocol.TaskTable) {}}
+	t := &taskTable{announce: func(*protocol.TaskTable) {}, warn: slog.Warn}
 	// All method values of one method have the same code pointer.
 	if reflect.ValueOf(handler).Pointer() == reflect.ValueOf(new(taskSet).handle).Pointer() {
 		_ = callHandler(context.Background(), handler, Delivery{}, producerView{tasks: t}) // it adds its tasks, and rejects the job
@@ -70,13 +73,30 @@ func (t *taskTable) awaitLimits(task string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.announce(t.table)
-	return RetryAfter(time.Second, fmt.Errorf("the producer does not apply the Concurrency, Rate or OnFailure of task %q yet; "+
+	return RetryAfter(time.Second, fmt.Errorf("the producer does not apply the Concurrency, Rate, OnFailure or Attempts of task %q yet; "+
 		"if that lasts, the flow's producer or this pod's sidecar is older than 0.8, so upgrade them", task))
+}
+
+// warnOfRepeats reports that a task with one attempt runs without the producer's record of its starts.
+func (t *taskTable) warnOfRepeats(task string) {
+	t.warned.Do(func() {
+		t.warn("workpulling: a task with one attempt can start again after a crash, because its producer or sidecar is older than 0.9, "+
+			"or its queue keeps only plain jobs; upgrade them, or use one of Workpulling's queues", "task", task)
+	})
 }
 
 // producerView is what a job's producer knows of the worker's tasks. It is zero in RunJob.
 type producerView struct {
 	tasks *taskTable
-	// limited is protocol.Delivery.Limited.
+	// These are as in protocol.Delivery.
 	limited bool
+	applied protocol.Applied
+}
+
+// applies reports whether a job of the task may run.
+func (v producerView) applies(task protocol.Task) bool {
+	if v.applied == 0 {
+		return v.limited || !task.NeedsProducer()
+	}
+	return task.Options()&^v.applied == 0
 }

@@ -110,3 +110,16 @@ func TestServeAnnouncesWithEachHello(t *testing.T) {
 	const table = `{"tasks":[{"name":"a"}]}`
 	equal(t, []string{<-announced, <-announced}, []string{table, table})
 }
+
+func TestATaskWithOneAttemptRunsOnlyIfItsStartIsRecordedOrCannotBe(t *testing.T) {
+	handler := Tasks(NewTask("charge", echo[int], TaskOptions{Attempts: 1}))
+	tasks, announced := watchTasks(handler)
+	warnings := 0
+	tasks.warn = func(string, ...any) { warnings++ }
+	run := func(applied string) protocol.Outcome {
+		return runHandler(t.Context(), handler, jobOfTask("charge"), producerView{tasks: tasks, applied: protocol.ParseApplied(applied)}).Outcome
+	}
+	equal(t, *announced, []string{`{"tasks":[{"name":"charge","attempts":1}]}`})
+	equal(t, []any{run("attempts"), run("none"), len(*announced), warnings}, []any{protocol.Confirmed, protocol.Delayed, 2, 0})
+	equal(t, []any{run(""), run(""), warnings}, []any{protocol.Confirmed, protocol.Confirmed, 1})
+}

@@ -114,6 +114,7 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{options: options, handler: handler, tasks: newTaskTable(handler), life: &lifecycle{}, bootNonce: endpoint.CryptoRandom{}.ID()}
+	w.tasks.warn = options.Logger.Info
 	sources, err := w.sources()
 	if err != nil {
 		return nil, err
@@ -354,5 +355,5 @@ func (w *Worker) handle(ctx context.Context, flow string, d protocol.Delivery) (
 			result = resultOf(err)
 		}
 	}()
-	return runHandler(ctx, w.handler, deliveryOf(flow, d), producerView{tasks: w.tasks, limited: d.Limited})
+	return runHandler(ctx, w.handler, deliveryOf(flow, d), producerView{tasks: w.tasks, limited: d.Limited, applied: d.Applied})
 }

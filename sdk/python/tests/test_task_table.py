@@ -190,6 +190,20 @@ def test_a_job_that_the_producer_does_not_limit_is_delayed(sidecar, caplog, opti
     assert ran == [1]
 
 
+def test_a_task_with_one_attempt_runs_only_if_its_start_is_recorded_or_cannot_be(sidecar, caplog):
+    app = App("f")
+    app.task(lambda: None, name="a", attempts=1)
+    sidecar.answers.append(TAKEN)
+    with intake(TAKEN, *[(200, {}, "{}")] * 3) as attempt:
+        job = JOB | {"ce-type": "a", "workpulling-job-url": f"{attempt.url}/job"}
+        assert post(app, headers=job | {"x-workpulling-applied": "none"}).status_code == 503
+        assert json.loads(attempt.bodies[0])["tasks"] == [{"name": "a", "attempts": 1}]
+        assert post(app, headers=job | {"x-workpulling-applied": "attempts"}).status_code == 204
+        assert not caplog.messages
+        assert [post(app, headers=job).status_code for _ in range(2)] == [204, 204]
+    assert ["older than 0.9" in message for message in caplog.messages] == [True]
+
+
 def test_the_helpers_run_a_limited_task_and_announce_nothing(sidecar):
     task = App("f").task(lambda: current_job().failure, name="a", concurrency=1, rate="1/d")
     assert run_job(task, {}).state == "confirmed"

@@ -29,7 +29,7 @@ import { checkMapOptions, MAP_OPTIONS, type MapOptions, Results } from "./map.js
 import { checkOptions } from "./options.js";
 import { type OptOut, Outbox, type TransactionOptions } from "./outbox.js";
 import { checkFailureSchema, declarationOf } from "./task-table.js";
-import { encodeInput, NO_INPUT, type Received } from "./values.js";
+import { checkLock, encodeInput, NO_INPUT, type Received } from "./values.js";
 import { HttpWorker, type LifecycleOptions, type Route, type Worker } from "./worker.js";
 
 export interface AppOptions extends ClientOptions, LifecycleOptions {}
@@ -230,7 +230,9 @@ export class App implements Worker {
       typed: true,
       process: async (content, job) => {
         const given = job.headers["content-type"] === NO_INPUT.contentType ? undefined : content;
-        return handler(await decodePayload(given, { schema, as: "json" }));
+        const input = await decodePayload(given, { schema, as: "json" });
+        if (schema && per !== undefined) await checkLock(name, content, input, schema, per);
+        return handler(input);
       },
     });
     this.#worker.announcer.isDue = true;

@@ -6,7 +6,7 @@ import { asError, Cancelled, Delay } from "./errors.js";
 import type { Attempt } from "./job.js";
 
 export interface LimitOptions {
-  /** The attempts after which a failing job becomes a dead letter, if the flow allows more. */
+  /** The attempts after which a failing job becomes a dead letter, if the flow allows more. With 1, it starts once. */
   attempts?: number;
   /** The seconds that an attempt may take, in place of the pool's. The timeout of submit limits only that call. */
   timeout?: number;

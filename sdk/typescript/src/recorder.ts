@@ -18,10 +18,10 @@ import {
   type StoredJob,
   surplusOf,
 } from "./memory-intake.js";
-import { type Declaration, LIMITED } from "./task-table.js";
+import { perValue } from "./per-value.js";
+import { APPLIED, type Declaration, OPTIONS } from "./task-table.js";
 import type { CapturedJob, CaptureOptions, CapturedOutcome, Progress, RunOptions } from "./testing-types.js";
 import { canonical, Turn, Turns } from "./turns.js";
-import { memberOf } from "./values.js";
 import type { HttpWorker } from "./worker.js";
 
 /** What every App and worker has, although its public type hides it. */
@@ -88,7 +88,7 @@ export class RecordedAttempt extends Attempt {
     super({
       ...headers,
       ...(options.failure && failureHeaders(options.failure)),
-      [LIMITED]: "true",
+      [APPLIED]: OPTIONS.join(),
       "content-type": content.contentType,
       "ce-workpullingmessageid": encodeURIComponent(options.id),
       "ce-workpullingattempt": String(options.attempt ?? 1),
@@ -110,7 +110,7 @@ export class RecordedAttempt extends Attempt {
   /** Returns the job's turn under its limits, or throws if that would never come. */
   turnAt(worker: Runner, uniqueName?: string): Turn {
     const { concurrency, per } = declarationIn(worker, this.type);
-    const value = per === undefined ? null : memberOf(decodeResult(this.content), per);
+    const value = per === undefined ? null : perValue(this.content.body, per);
     const limits = new Map<string, number>();
     if (concurrency) limits.set(canonical([this.flow, this.type, value]), concurrency);
     if (uniqueName) limits.set(canonical([this.flow, uniqueName]), 1);

@@ -5,7 +5,10 @@ import { ifExists, podFiles, putToSidecar } from "./connection.js";
 import { asError, ConfigurationError, PublicDelay } from "./errors.js";
 
 /** Is "true" in a job's headers if the producer applies its task's declaration. */
-export const LIMITED = "workpulling-limited";
+const LIMITED = "workpulling-limited";
+/** Names the applied options in a job's headers, unless the producer or the sidecar is older than 0.9. */
+export const APPLIED = "x-workpulling-applied";
+export const OPTIONS = ["concurrency", "startsPerSecond", "onFailure", "attempts"] as const;
 
 /** The options of a task that only the producer can carry out. */
 export interface Declaration {
@@ -13,6 +16,7 @@ export interface Declaration {
   per?: string;
   startsPerSecond?: number;
   onFailure?: string;
+  attempts?: number;
 }
 
 export interface TaskTable {
@@ -22,24 +26,42 @@ export interface TaskTable {
 }
 
 const ANSWER_SECONDS = 5;
-const MAX_CONCURRENCY = 2 ** 31 - 1;
+const MAX_COUNT = 2 ** 31 - 1;
 const RATE = /^(\d+(?:\.\d+)?)\/(s|sec|second|m|min|minute|h|hour|d|day)$/;
 const SECONDS_BY_INITIAL: Partial<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86400 };
 const NOT_APPLIED =
-  "the flow does not apply the task's concurrency, rate or failure task; " +
+  "the flow does not apply the task's concurrency, rate, failure task or single attempt; " +
   "if this lasts, its producer or this pod's sidecar may be older than 0.8, so upgrade them";
 
-export const needsProducer = ({ concurrency, startsPerSecond, onFailure }: Declaration = {}): boolean =>
+const needsProducer = ({ concurrency, startsPerSecond, onFailure }: Declaration = {}): boolean =>
   (concurrency ?? startsPerSecond ?? onFailure) !== undefined;
+
+/** Reports whether a job with these headers may run. */
+export function isApplied(declaration: Declaration = {}, headers: Partial<Record<string, string>>): boolean {
+  if (!needsProducer(declaration) && declaration.attempts !== 1) return true;
+  const applied = headers[APPLIED]?.split(",");
+  if (!applied) return !needsProducer(declaration) || headers[LIMITED] === "true";
+  const isNeeded = (option: (typeof OPTIONS)[number]): boolean =>
+    option === "attempts" ? declaration.attempts === 1 : declaration[option] !== undefined;
+  return OPTIONS.filter(isNeeded).every((option) => applied.includes(option));
+}
+
+interface DeclaredOptions {
+  concurrency?: number;
+  per?: string;
+  rate?: string;
+  attempts?: number;
+  schema?: StandardSchema;
+}
 
 /** Throws RangeError for a wrong limit. */
 export function declarationOf(
   task: string,
-  { concurrency, per, rate, schema }: { concurrency?: number; per?: string; rate?: string; schema?: StandardSchema },
+  { concurrency, per, rate, attempts, schema }: DeclaredOptions,
 ): Declaration {
-  const isCount = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= MAX_CONCURRENCY;
+  const isCount = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= MAX_COUNT;
   if (concurrency !== undefined && !isCount(concurrency)) {
-    throw new RangeError(`the concurrency of task ${task} must be a whole number from 1 to ${MAX_CONCURRENCY}`);
+    throw new RangeError(`the concurrency of task ${task} must be a whole number from 1 to ${MAX_COUNT}`);
   }
   if (per !== undefined) {
     if (concurrency === undefined) {
@@ -49,7 +71,12 @@ export function declarationOf(
       throw new RangeError(`the per of task ${task} must name a member of its input, not ${JSON.stringify(per)}`);
     }
   }
-  return { concurrency, per, startsPerSecond: rate === undefined ? undefined : startsPerSecond(task, rate) };
+  return {
+    concurrency,
+    per,
+    startsPerSecond: rate === undefined ? undefined : startsPerSecond(task, rate),
+    attempts: attempts && Math.min(attempts, MAX_COUNT),
+  };
 }
 
 export function startsPerSecond(task: string, rate: unknown): number {
@@ -97,6 +124,7 @@ export class Announcer {
   /** The table has changed since the last try, was refused, or had no way to the sidecar. */
   isDue = true;
   #lastFailure = "";
+  #hasWarned = false;
 
   constructor(readonly table: () => TaskTable) {}
 
@@ -110,7 +138,17 @@ export class Announcer {
     else if (jobUrl) await this.#send(jobUrl);
   }
 
-  /** Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again. */
+  warnOfRepeats(task: string): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    console.warn(
+      "workpulling: a job of task %s can start again after a crash, although it has one attempt, " +
+        "because its producer or this pod's sidecar is older than 0.9; upgrade them",
+      task,
+    );
+  }
+
+  /** Returns the outcome of a job whose options are not applied. A sidecar that has restarted needs the table again. */
   async delay(jobUrl = ""): Promise<PublicDelay> {
     const isAnnounced = await this.#send(jobUrl).catch((error: unknown) => this.#failed(asError(error).message));
     this.isDue = false; // the other tasks go on

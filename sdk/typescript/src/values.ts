@@ -2,7 +2,8 @@
 
 import { isDeepStrictEqual, types } from "node:util";
 import { JSON_TYPE, plain, type Content, type StandardSchema, validate } from "./codec.js";
-import { asError, InvalidRequest, isError } from "./errors.js";
+import { asError, InvalidRequest, isError, Reject } from "./errors.js";
+import { perValue } from "./per-value.js";
 
 type Unchanged = string | number | boolean | null | readonly Unchanged[] | { readonly [key: string]: Unchanged };
 type Unwritten = undefined | symbol | ((...parts: never[]) => unknown);
@@ -52,7 +53,7 @@ function pathTo(parent: unknown, path: string, key: string): string {
 }
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
-export const memberOf = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
+const memberOf = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
 const prototypeOf = (value: object): object | null => Object.getPrototypeOf(value) as object | null;
 
 /** Also recognizes the objects of another realm, such as a Jest test. */
@@ -108,14 +109,48 @@ export async function encodeInput(
     if (schema) arrived = await validate(schema, arrived);
     const change = input === undefined ? undefined : findChange(input, arrived, "input");
     if (change) throw new Error(`${change}; pass plain JSON, or give the task a schema that restores the value`);
-    // The producer knows no defaults, and would count an input that leaves this one out apart from one that has it.
-    const lacksDefault =
-      per !== undefined && memberOf(input, per) === undefined && memberOf(arrived, per) !== undefined;
-    if (lacksDefault) json = JSON.stringify({ ...(input as object), [per]: memberOf(arrived, per) }, restorable);
+    // The producer knows no defaults, and would lock an input that leaves one out apart from one that has it.
+    if (schema && per !== undefined) json = (await withLockedValue(json ?? "{}", arrived, schema, per)) ?? json;
     return json ? { body: Buffer.from(json), contentType: JSON_TYPE } : NO_INPUT;
   } catch (error) {
     throw new InvalidRequest(`task ${task}: ${asError(error).message}`);
   }
+}
+
+/**
+ * Returns the payload with its member per as the schema has converted it, if that has another lock and gives an equal
+ * value. A schema that cannot read its own output may have only the one form that the payload has.
+ */
+async function withLockedValue(
+  payload: Buffer | string,
+  converted: unknown,
+  schema: StandardSchema,
+  per: string,
+): Promise<string | undefined> {
+  const value = memberOf(converted, per);
+  try {
+    if (perValue(JSON.stringify({ [per]: value }, restorable), per) === perValue(payload, per)) return undefined;
+    const given = JSON.parse(payload.toString().replace(/^\ufeff/, "")) as object;
+    const other = JSON.stringify({ ...given, [per]: value }, restorable);
+    return isDeepStrictEqual(memberOf(await validate(schema, JSON.parse(other)), per), value) ? other : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Throws Reject if a job holds another lock than one with an equal input would. */
+export async function checkLock(
+  task: string,
+  { body }: Content,
+  input: unknown,
+  schema: StandardSchema,
+  per: string,
+): Promise<void> {
+  if ((await withLockedValue(body.length ? body : "{}", input, schema, per)) === undefined) return;
+  throw new Reject(
+    `task ${task} cannot lock this value of ${per}, because its schema changes it or supplies a default; ` +
+      "submit it as the task's submit writes it",
+  );
 }
 
 /** Is like plain, but also refuses an object whose type promises members that JSON leaves out. */

@@ -12,7 +12,7 @@ import { Attempt, type Job, optional } from "./job.js";
 import { withLibraryScopes } from "./libraries.js";
 import { type Limits, LimitSender } from "./limits.js";
 import { checkOptions } from "./options.js";
-import { Announcer, type Declaration, LIMITED, needsProducer, type TaskTable } from "./task-table.js";
+import { Announcer, APPLIED, type Declaration, isApplied, type TaskTable } from "./task-table.js";
 import { findUnwritable, isUnfinished, whole } from "./values.js";
 
 export interface StartupOptions {
@@ -188,8 +188,8 @@ export class HttpWorker implements Worker {
     try {
       if (prepared) await prepared; // its failure is the job's
       const { process, limits, declaration } = (route = this.#routeOf(job)); // after startup, which may add tasks
-      if (needsProducer(declaration) && job.headers[LIMITED] !== "true")
-        throw await this.announcer.delay(job.headers["workpulling-job-url"]);
+      if (!isApplied(declaration, job.headers)) throw await this.announcer.delay(job.headers["workpulling-job-url"]);
+      if (declaration?.attempts === 1 && job.headers[APPLIED] === undefined) this.announcer.warnOfRepeats(job.type);
       if (limits) await this.#limitSender.declare(limits, job);
       const { around } = this.#options;
       outcome = await (around ? runInside(around, job, () => process(content, job)) : process(content, job));

@@ -190,6 +190,20 @@ for (const status of [204, 405, 400, 0]) {
   }
 }
 
+test("a task with one attempt runs only if its start is recorded, or cannot be", async (t) => {
+  const logged = recordWarnings(t);
+  const tables = await sidecar(t);
+  const { url, requests } = await intake(t, [[204]]);
+  const app = new App("f");
+  app.task("a", () => 1, { attempts: 1 });
+  const post = await serve(t, app);
+  const statusWith = async (headers: object) => (await post({ "ce-type": "a", ...headers }, "{}")).status;
+  assert.equal(await statusWith({ "x-workpulling-applied": "none", "workpulling-job-url": `${url}/job` }), 503);
+  assert.deepEqual([requests.length, tables], [1, [{ tasks: [{ name: "a", attempts: 1 }], others: false }]]);
+  assert.deepEqual([await statusWith({ "x-workpulling-applied": "attempts" }), logged().length], [200, 0]);
+  assert.deepEqual([await statusWith({}), await statusWith({}), logged().length], [200, 200, 1]);
+});
+
 test("the helpers run a limited task, and announce nothing", async (t) => {
   const tables = await sidecar(t);
   const task = new App("f").task("a", () => currentJob()?.failure ?? "none", { concurrency: 1, rate: "1/d" });

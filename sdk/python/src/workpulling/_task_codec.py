@@ -3,13 +3,14 @@
 import contextlib
 import json
 import typing
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from typing import Any
 
 from . import _codec
 from ._errors import Reject, ResultUnavailable, WorkpullingError
 from ._job import Job, log
 from ._losses import loss
+from ._per_value import ABSENT, per_value
 from ._signature import resolve, signature_of
 from ._values import Converter, difference
 
@@ -47,6 +48,7 @@ class TaskCodec:
             raise ValueError(f"task {name} has no parameter {per!r} for per; it has {', '.join(self._named) or 'none'}")
         # The producer knows no defaults, and would count a call that leaves this one out apart from one that passes it.
         self._sent_defaults = {} if per is None or per in self._required else {per: self._named[per].default}
+        self._per = per
         self._converters: dict[str, Converter] = {}
         self._has_reported_conversion = False
         # Later, a test's freezegun may have replaced the class datetime, which Pydantic then does not recognize.
@@ -83,6 +85,9 @@ class TaskCodec:
                 yield f"give it **{other._rest}"
         always_sent = {*other._required, *other._sent_defaults}
         yield from (f"give its parameter {name} a default" for name in self._required if name not in always_sent)
+        for name in self._sent_defaults.keys() - always_sent:
+            if self._converters and self._misses_lock(name, {}, ABSENT):
+                yield f"make {name}, which is its per, a parameter of {other.name} without a default"
         for name in other._named:
             sent, taken = other._json_type(name), self._json_type(name)
             if sent and taken and sent is not taken and (sent, taken) != (int, float):
@@ -142,11 +147,27 @@ class TaskCodec:
             # No rejection, because another revision may have a default for it.
             raise TypeError(f"the job lacks the argument {missing[0]} of task {self.name}")
         try:
-            return {
+            arguments = {
                 name: self._load(name, self._converter(name).number_from_text(value)) for name, value in payload.items()
             }
+            misses_lock = self._per is not None and self._misses_lock(self._per, arguments, per_value(body, self._per))
         except (ValueError, RecursionError) as error:
             raise Reject(f"the arguments of task {self.name} are not valid: {error}") from None
+        if misses_lock:
+            cause = "its annotation changes it" if self._per in payload else "the job leaves it out"
+            raise Reject(
+                f"task {self.name} cannot lock this value of {self._per}, because {cause}; "
+                "submit it as the task's submit writes it"
+            )
+        return arguments
+
+    def _misses_lock(self, per: str, arguments: dict[str, object], locked: Hashable) -> bool:
+        """Reports whether submit would send an equal value of per under another lock than the job holds."""
+        try:
+            dump = self._dump_argument(per, (self._sent_defaults | arguments)[per])
+        except _codec.ValueChanged:  # the job's own form may be the only one
+            return False
+        return per_value(_codec.to_json({per: dump}), per) != locked
 
     def dump_result(self, value: object) -> object:
         """Returns the value for _codec.encode, or raises ValueChanged if the caller would receive less."""

@@ -3,10 +3,11 @@
 import asyncio
 import contextlib
 import http
+import itertools
 import math
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from ._codec import JSON, to_json
@@ -16,15 +17,22 @@ from ._job import log
 
 LIMITED = "workpulling-limited"
 """Is "true" in a job's headers if the producer applies its task's declaration."""
+APPLIED = "x-workpulling-applied"
+"""Names the applied options in a job's headers, unless the producer or the sidecar is older than 0.9."""
+OPTIONS = ("concurrency", "startsPerSecond", "onFailure", "attempts")
 
 _POD_SOCKET = "/var/run/workpulling/drain.sock"
 _ANSWER_SECONDS = 5
-_MAX_CONCURRENCY = 2**31 - 1
+_MAX_COUNT = 2**31 - 1
 _RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?)/(s|sec|second|m|min|minute|h|hour|d|day)")
 _SECONDS_BY_INITIAL = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _NOT_APPLIED = (
-    "the flow does not apply the task's concurrency, rate or failure task; "
+    "the flow does not apply the task's concurrency, rate, failure task or single attempt; "
     "if this lasts, its producer or this pod's sidecar may be older than 0.8, so upgrade them"
+)
+_MAY_REPEAT = (
+    "a job of task %s can start again after a crash, although it has attempts=1, "
+    "because its producer or this pod's sidecar is older than 0.9; upgrade them"
 )
 
 
@@ -35,23 +43,36 @@ class Declaration(NamedTuple):
     per: str | None = None
     starts_per_second: float | None = None
     on_failure: str | None = None
+    attempts: int | None = None
 
     @property
     def needs_producer(self) -> bool:
-        return any(self)
+        return any((self.concurrency, self.starts_per_second, self.on_failure))
+
+    def is_applied(self, headers: Mapping[str, str]) -> bool:
+        """Reports whether a job with these headers may run."""
+        if not self.needs_producer and self.attempts != 1:
+            return True
+        if APPLIED not in headers:
+            return not self.needs_producer or headers.get(LIMITED) == "true"
+        declared = (self.concurrency, self.starts_per_second, self.on_failure, self.attempts == 1)
+        return set(itertools.compress(OPTIONS, declared)) <= set(headers[APPLIED].split(","))
 
     def entry(self, name: str) -> dict[str, object]:
-        members = zip(("concurrency", "per", "startsPerSecond", "onFailure"), self, strict=True)
+        members = zip(("concurrency", "per", "startsPerSecond", "onFailure", "attempts"), self, strict=True)
         return {"name": name} | {member: value for member, value in members if value is not None}
 
 
-def declaration_of(concurrency: int | None, per: str | None, rate: str | None, on_failure: str | None) -> Declaration:
+def declaration_of(
+    concurrency: int | None, per: str | None, rate: str | None, on_failure: str | None, attempts: int | None
+) -> Declaration:
     """Raises ValueError for a wrong limit."""
-    if concurrency is not None and not (type(concurrency) is int and 1 <= concurrency <= _MAX_CONCURRENCY):
-        raise ValueError(f"concurrency must be a whole number from 1 to {_MAX_CONCURRENCY}")
+    if concurrency is not None and not (type(concurrency) is int and 1 <= concurrency <= _MAX_COUNT):
+        raise ValueError(f"concurrency must be a whole number from 1 to {_MAX_COUNT}")
     if per is not None and concurrency is None:
         raise ValueError("per needs a concurrency, such as concurrency=1; a rate always covers the whole task")
-    return Declaration(concurrency, per, None if rate is None else starts_per_second(rate), on_failure)
+    starts = None if rate is None else starts_per_second(rate)
+    return Declaration(concurrency, per, starts, on_failure, attempts and min(attempts, _MAX_COUNT))
 
 
 def starts_per_second(rate: str) -> float:
@@ -70,6 +91,7 @@ class Announcer:
         """The table has changed since the last try, was refused, or had no way to the sidecar."""
         self._tasks = tasks
         self._last_failure = ""
+        self._has_warned = False
 
     def announce(self, job_url: str = "") -> None:
         """Raises ConfigurationError if the sidecar refuses the table.
@@ -82,8 +104,13 @@ class Announcer:
         elif job_url:
             self._send(job_url)
 
+    def warn_of_repeats(self, task: str) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            log.warning(_MAY_REPEAT, task)
+
     async def delay(self, job_url: str) -> PublicDelay:
-        """Returns the outcome of a job that lacks LIMITED. A sidecar that has restarted needs the table again."""
+        """Returns the outcome of a job whose options are not applied. A restarted sidecar needs the table again."""
         try:
             is_announced = await asyncio.to_thread(self._send, job_url)
         except ConfigurationError as error:

@@ -414,6 +414,7 @@ class App(_Service):
         """Makes a task of a plain or async function. name is the function's by default.
 
         attempts lowers the flow's limit for this task, and timeout replaces the seconds that the pool gives an attempt.
+        With attempts=1, a job starts once, unless it delays itself or is redriven.
         A node drain does not wait for a timeout above the pool's.
         backoff is the first and the longest pause before a retry, in seconds.
 
@@ -424,7 +425,7 @@ class App(_Service):
         letter, also by a timeout or a crash. There, current_job().failure has the dead letter's id and reason.
         """
         limits = limits_of(attempts, timeout, backoff)
-        declaration = declaration_of(concurrency, per, rate, self._failure_task_name(on_failure))
+        declaration = declaration_of(concurrency, per, rate, self._failure_task_name(on_failure), attempts)
         if function is None:
             return functools.partial(
                 self.task,

@@ -21,7 +21,7 @@ from ._logs import prepare_output
 from ._process import call, finish_imports, restore_signals_in_children, warn_of_blocked_loop
 from ._scopes import REPORTING, enter
 from ._signature import Handler, PayloadDecoder, parameters_of
-from ._task_table import LIMITED, Announcer, Declaration
+from ._task_table import APPLIED, Announcer, Declaration
 
 Process = Callable[[Any, Job], Awaitable[object]]
 """Takes a decoded payload, and returns what the handler returns or raises."""
@@ -203,8 +203,10 @@ class _Service(abc.ABC):
         dump = None
         try:
             decode, process, dump, limits, declaration = self._route(job)
-            if declaration.needs_producer and job.headers.get(LIMITED) != "true":
+            if not declaration.is_applied(job.headers):
                 raise await self._announcer.delay(job.headers["workpulling-job-url"])
+            if declaration.attempts == 1 and APPLIED not in job.headers:
+                self._announcer.warn_of_repeats(job.type)
             if limits is not None:  # before decode, which runs the app's validators
                 await self._limit_sender.declare(limits, job)
             payload = decode(body, job.headers.get("content-type", ""))

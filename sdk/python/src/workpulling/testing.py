@@ -16,11 +16,12 @@ from ._connection import interceptor_of_job, interceptors
 from ._errors import ConfigurationError, NotFinished, UnknownTask
 from ._http import Request, Response
 from ._job import DEFAULT_TYPE, Failure, Job
+from ._per_value import per_value
 from ._process import PlainRunner, runner_of_test
 from ._scopes import current_flask_app
-from ._task_table import LIMITED, Declaration
+from ._task_table import APPLIED, OPTIONS, Declaration
 from ._tasks import App, Task
-from ._test_intake import MemoryIntake, StoredJob, canonical
+from ._test_intake import MemoryIntake, StoredJob
 from ._test_loop import on_this_thread, on_thread_of_async_test, on_worker_thread, run_to_end
 from ._test_turns import Turns
 from ._values import encode_checkpoint, encode_payload
@@ -85,7 +86,7 @@ class _RecordedJob(Job):
                 "workpulling-key": quote(options.get("key", str(stored.options.get("key", "")))),
                 "x-workpulling-flow": options.get("flow", stored.flow),
                 "ce-type": quote(stored.type),
-                LIMITED: "true",
+                APPLIED: ",".join(OPTIONS),
             }
             | {name: stored.headers[name] for name in _DELIVERED_HEADERS if name in stored.headers}
             | ({"ce-workpullingafter": quote(batch)} if (batch := stored.followed_batch) else {})
@@ -143,10 +144,9 @@ class CapturedJob:
     def _groups(self) -> dict[Hashable, int]:
         """Returns the limit of each group of jobs that this one counts in."""
         groups: dict[Hashable, int] = {name: 1} if (name := self._stored.unique_name) else {}
-        concurrency, per, _, _ = self._declaration
+        concurrency, per = self._declaration.concurrency, self._declaration.per
         if concurrency:
-            value = self.payload.get(per) if isinstance(self.payload, dict) else None
-            groups[self._service, self.type, canonical(value)] = concurrency
+            groups[self._service, self.type, per and per_value(self._stored.body, per)] = concurrency
         return groups
 
     def __repr__(self) -> str:
