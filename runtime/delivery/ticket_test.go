@@ -58,20 +58,19 @@ func TestOnlyASuccessFromBeforeARedriveCountsAfterARestart(t *testing.T) {
 			w.advance(5 * time.Second)
 			stats := w.ctl.Stats()
 			w.equal("starts, confirmed and dead letters", []int{len(a.starts), int(stats.Confirmed), int(stats.DeadLetters)}, []int{tc.starts, tc.confirmed, 0})
+			w.equal("failures", stats.Nacked, 0)
 		})
 	}
 }
 
 func TestALostTryFromBeforeARedriveUsesNoAttempt(t *testing.T) {
 	w, a := redriveDuringATry(t)
-	a.connect()
-	w.restart()
-	lost := a.claimsIn()[0]
-	lost.State = protocol.ClaimLost
 	a.dead = true
-	w.incarnation("a", "second boot", nil).forge(lost)
-	w.advance(time.Second)
-	w.equal("dead letters", w.ctl.Stats().DeadLetters, 0)
+	lost := HoldClaims{Claims: []protocol.Claim{claimOf(a.starts[0], protocol.ClaimLost)}}
+	again := w.incarnation("a", "second boot", nil, lost, OrphansGone{})
+	w.advance(time.Minute)
+	w.equal("starts and dead letters", []int{len(again.starts), int(w.ctl.Stats().DeadLetters)}, []int{1, 0})
+	w.equal("attempts", w.job("1").Attempts, 0)
 }
 
 func TestARejectionAfterARedriveCountsAfterARestart(t *testing.T) {

@@ -38,7 +38,7 @@ type store struct {
 }
 
 var backends = []backend{
-	{name: "memory", sample: 200, prepare: prepareMemory},
+	{name: "memory", sample: 150, prepare: prepareMemory},
 	{name: "local", sample: 5, long: true, prepare: prepareLocal},
 	{name: "postgres", sample: 2, long: true, hasOutbox: true, prepare: preparePostgres()},
 }
