@@ -146,8 +146,8 @@ func (c jobClient) result(ctx context.Context, id string, wait time.Duration) (O
 	return outputOf(response), callError(ctx, err)
 }
 
-// Cancel cancels a job, and returns when the request is durable. It can be repeated, and returns
-// ErrFinished if the job had ended in another way. The reason is for the audit trail.
+// Cancel cancels a job and the batches that it has submitted, and returns when the request is durable. It can be
+// repeated, and returns ErrFinished if the job had ended in another way and left no batch to cancel. The reason is for the audit trail.
 func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()

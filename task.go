@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"strings"
 	"sync"
@@ -15,7 +14,6 @@ import (
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Task is a named function that runs as a job. Its input travels as JSON. Use struct{} for no input or result.
@@ -239,6 +237,7 @@ type taskAttemptKey struct{}
 
 // handlerCall is in the context of every handler.
 type handlerCall struct {
+	flow, id     string
 	hasRunBefore bool
 	view         producerView
 	// startedTask shows a task's delivery to the code that wraps Tasks, whose context is the parent of the task's.
@@ -249,11 +248,7 @@ type handlerCallKey struct{}
 
 // callHandler runs one attempt.
 func callHandler(ctx context.Context, handler Handler, d Delivery, view producerView) error {
-	if d.Headers[waits.FinalStepHeader] != "" { // no batch would end that delay in a copy of the job
-		d.Headers = maps.Clone(d.Headers)
-		delete(d.Headers, protocol.HeaderDelay)
-	}
-	call := &handlerCall{hasRunBefore: d.Attempt > 1 || d.Redelivered, view: view}
+	call := &handlerCall{flow: d.Flow, id: d.ID, hasRunBefore: d.Attempt > 1 || d.Redelivered, view: view}
 	return handler(context.WithValue(ctx, handlerCallKey{}, call), d)
 }
 

@@ -47,7 +47,7 @@ const parentPause = 5 * time.Second
 // batch has only its Name.
 //
 // In a task, a later attempt's equal call stores nothing twice; if it leaves out earlier inputs, the final step is held.
-// Return the error: it delays the task after 5 s
+// Cancelling the task's job cancels the batch. Return the error: it delays the task after 5 s
 // without progress, so that members get its slot, and rejects it if the batch cannot take a member.
 //
 // Elsewhere, it fails after CreditWait without progress. Each call makes a new batch, unless it has the
@@ -195,7 +195,9 @@ func (c jobClient) FanOut(ctx context.Context, name string, members []Job, then 
 		return Batch{}, translated(errUniqueNeedsSubmit)
 	}
 	hasStep := then.ID != "" || len(then.Payload) > 0
-	request := &pb.FanOutRequest{Batch: name, StepFollows: hasStep}
+	parent := c.parentIn(ctx)
+	newRequest := func() *pb.FanOutRequest { return &pb.FanOutRequest{Batch: name, StepFollows: hasStep, Parent: parent} }
+	request := newRequest()
 	size := 0
 	for i, member := range members {
 		job := fanOutJob(member)
@@ -204,7 +206,7 @@ func (c jobClient) FanOut(ctx context.Context, name string, members []Job, then 
 			if _, err := c.fanOut(ctx, request, i); err != nil {
 				return Batch{}, err
 			}
-			request = &pb.FanOutRequest{Batch: name, StepFollows: hasStep}
+			request = newRequest()
 			size = 0
 		}
 		request.Members = append(request.Members, job)
@@ -213,7 +215,8 @@ func (c jobClient) FanOut(ctx context.Context, name string, members []Job, then 
 	if _, err := c.fanOut(ctx, request, len(members)); err != nil {
 		return Batch{}, err
 	}
-	request = &pb.FanOutRequest{Batch: name, StepFollows: hasStep, Last: true}
+	request = newRequest()
+	request.Last = true
 	if hasStep {
 		then.ID = "then"
 		request.Listed = new(int64(len(members)))
@@ -221,6 +224,14 @@ func (c jobClient) FanOut(ctx context.Context, name string, members []Job, then 
 		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(request.Then.Headers))
 	}
 	return c.fanOut(ctx, request, len(members))
+}
+
+// parentIn returns the ID of the job whose handler has received ctx, if that job is of the client's flow.
+func (c jobClient) parentIn(ctx context.Context) string {
+	if call, ok := ctx.Value(handlerCallKey{}).(*handlerCall); ok && call.flow == c.flow {
+		return call.id
+	}
+	return ""
 }
 
 func fanOutJob(job Job) *pb.FanOutJob {

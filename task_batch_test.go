@@ -274,6 +274,30 @@ func TestARetriedParentDropsNoMember(t *testing.T) {
 	}
 }
 
+func TestCancellingAParentThatHasSucceededStopsItsFanOut(t *testing.T) {
+	b := newFanOutBed(newTestProducer(t))
+	then, _ := b.total.Job("all")
+	parent := NewTask("parent", func(ctx context.Context, inputs []int) (string, error) {
+		batch, err := b.square.Batch(ctx, b, inputs, BatchOptions{Then: then, Members: JobOptions{Key: "acme", Delay: time.Hour}})
+		return batch.ID, err
+	})
+	background(t, func(ctx context.Context) error {
+		return RunWorker(ctx, Tasks(parent), WorkerOptions{Flows: []Flow{{Producer: b.Producer}}})
+	})
+	job, err := parent.Submit(t.Context(), b, []int{7, 7})
+	wantError(t, err, nil)
+	id, err := job.Result(t.Context())
+	wantError(t, err, nil)
+	wantError(t, errorIn(b.Cancel(t.Context(), job.ID, "")), nil)
+	wantError(t, errorIn(b.Cancel(t.Context(), job.ID, "")), ErrFinished)
+
+	cancelled, _, err := b.ListJobs(t.Context(), JobFilter{State: StateCancelled, Key: "acme"})
+	wantError(t, err, nil)
+	equal(t, len(cancelled), 3)
+	equal(t, cancelled[2].ID, "|then|"+id)
+	equal(t, strings.Contains(cancelled[0].ID, fmt.Sprintf("%x", sha256.Sum256([]byte("7")))[:16]), false)
+}
+
 func TestAMemberThatTheLastRunHasNotRepeatedHoldsTheStep(t *testing.T) {
 	b := newFanOutBed(newTestProducer(t))
 	b.work(t)

@@ -56,6 +56,8 @@ type Cancellation struct {
 	// handler of a disconnected job may still run.
 	Restarted    int `json:"restarted,omitempty"`
 	Disconnected int `json:"disconnected,omitempty"`
+	// ForbiddenBatches counts the batches of the job that go on after Cancel, because they are another account's.
+	ForbiddenBatches int `json:"forbiddenBatches,omitempty"`
 }
 
 // Jobs returns one page of the jobs with a sequence above after. A limit of 0 means 100, and a page
@@ -132,7 +134,8 @@ func (f *Flow) Result(ctx context.Context, id string) (Content, error) {
 	return f.onOwnJob(ctx, id, request{path: "/result"})
 }
 
-// Cancel cancels a job, and returns ErrConflict if it has finished in another way. Here and in the
+// Cancel cancels a job and its batches. It returns ErrConflict if the job has finished in another way, and has
+// left no batch to cancel. Here and in the
 // other methods, reason is optional and goes into the audit trail with the caller's name.
 func (f *Flow) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
 	job, err := decode[jobjson.Cancellation](f.onOwnJob(ctx, id, request{method: http.MethodDelete, reason: &reason}))
@@ -159,6 +162,7 @@ func cancellationOf(job jobjson.Cancellation) Cancellation {
 	if job.CancelRequested {
 		done = Cancellation{Requested: 1}
 	}
+	done.ForbiddenBatches = job.ForbiddenBatches
 	if job.HandlerMayStillRun {
 		done.Disconnected = 1
 	} else if job.HangPolicy != "" {

@@ -142,7 +142,7 @@ paths:
           description: >-
             Makes a single job the final step of the caller's batch with this percent-encoded name, and closes or creates that batch. The job's id
             becomes `|then|` and the batch's id. It starts when every member has succeeded. A batch with a step refuses new members with
-            409 `batch-sealed`. It takes Workpulling-Cancellations, but no delay, start time or expiry. It needs the capability `fan-out`.
+            409 `batch-sealed`. Without a key or priority of its own, it takes that of all members. It takes Workpulling-Cancellations, but no delay, start time or expiry. It needs the capability `fan-out`.
           schema: {type: string, minLength: 1}
         - name: Workpulling-Fan-Out
           in: header
@@ -150,7 +150,15 @@ paths:
             With Workpulling-Batch, a job that the batch already has counts as a repeat for as long as the batch is kept, whatever became of it.
             `true` also says that a final step follows, so that the results are kept for it from now on.
             With Workpulling-After, `members=N` says how many members this run of the submitter has sent. The step is held if the batch has more.
+            If a member's id ends in the first 24 hexadecimal digits of its payload's SHA-256, a hyphen and a number, the producer replaces
+            that end by a keyed hash. The answer has the new id.
           schema: {type: string, pattern: '^(true|false|without-step|members=[0-9]+)$'}
+        - name: Workpulling-Parent
+          in: header
+          description: >-
+            With Workpulling-Batch or Workpulling-After, the percent-encoded full id of the job of this flow that submits the batch.
+            Cancelling that job cancels the batch, and its further jobs are refused with 409 `batch-cancelled`. It needs the capability `parent`.
+          schema: {type: string, minLength: 1}
         - name: Idempotency-Key
           in: header
           description: The id of a plain body among those of its submitter. For an account with the verb `share`, it is the job's id.
@@ -447,7 +455,7 @@ paths:
       operationId: cancelJob
       security: *jobs
       summary: Cancel a job
-      description: Needs the verb `cancel`, or `create` for the caller's own job. It can be repeated.
+      description: Needs the verb `cancel`, or `create` for the caller's own job. It can be repeated. It also cancels the batches that name the job in Workpulling-Parent.
       parameters:
         - name: force
           in: query
@@ -460,7 +468,7 @@ paths:
       requestBody: {$ref: '#/components/requestBodies/Why'}
       responses:
         '200':
-          description: The job is cancelled.
+          description: The job is cancelled, or it had ended and its batches are cancelled.
           content: {application/json: {schema: {$ref: '#/components/schemas/Cancellation'}}}
         '202':
           description: The request is durable, but a worker may still run the job. A success stands.
@@ -1607,6 +1615,7 @@ components:
         blockedBy: {type: string, description: 'What a blocked job waits for, as text for people. A scheduled job has it too if it waits for something other than a start time, a back-off or a delay.'}
         type: {type: string, description: 'The CloudEvents type, unless it is dev.workpulling.job.'}
         batch: {type: string, description: 'With include=batch, the id of the batch whose member or final step it is, for the owner of that batch and for the verb browse.'}
+        unfinishedBatches: {type: integer, description: 'With include=batch, the batches that cancelling the job would cancel.'}
         arguments: {type: string, description: 'In a search, the first 100 characters of the data, if it is text.'}
         delayReason: {type: string, description: 'In a list, why the handler delayed a job that now waits.'}
         attempts: {type: integer, minimum: 0}
@@ -1755,11 +1764,13 @@ components:
       additionalProperties: false
       properties:
         id: {type: string}
-        sequence: {$ref: '#/components/schemas/Sequence'}
-        state: {enum: [cancelled, stored]}
+        sequence: {type: integer, minimum: 0, description: 'It is 0 if the flow has forgotten the job.'}
+        state: {enum: [cancelled, stored, confirmed, dead-lettered, dropped, unknown]}
         cancelRequested: {type: boolean}
         hangPolicy: {enum: [Restart, Disconnect], description: 'The policy that force applied.'}
         handlerMayStillRun: {type: boolean, description: 'Force only disconnected the handler.'}
+        batches: {type: integer, description: 'The unfinished batches of the job that were cancelled with it.'}
+        forbiddenBatches: {type: integer, description: "Those that go on, because they are another account's and the caller lacks the verb cancel."}
     CloudEvent:
       type: object
       required: [specversion, id, source, type]

@@ -166,6 +166,24 @@ func TestReadAcceptsAnExportWithoutJobFeatures(t *testing.T) {
 	}
 }
 
+func TestAHeldStepIsExportedWithTheDelayOfEarlierReleases(t *testing.T) {
+	c := firstGoldenContents()
+	step := &c.Records[0]
+	step.MessageID = protocol.FinalStepPrefix + "ann|may"
+	step.Schedule = protocol.Schedule{Held: true, Key: "acme", KeyInherited: true}
+	text, err := c.write(nil)
+	if want := `"notBefore":"2035-12-31T03:04:05.000000678Z"`; err != nil || !strings.Contains(text, want) {
+		t.Fatalf("the export lacks %s: %v\n%s", want, err, text)
+	}
+	read, err := readAll(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := protocol.DelayAsHold(read.Records[0].Schedule, step.MessageID, step.StoredAt); got != step.Schedule {
+		t.Errorf("an import gives %+v, want %+v", got, step.Schedule)
+	}
+}
+
 func TestCountsIncludeResultsAndCallbacks(t *testing.T) {
 	var got Counts
 	c := goldenContents()

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/history"
@@ -49,7 +50,7 @@ func newJobLine(r *queue.Record) *jobLine {
 		Sequence: r.StoreSeq, ID: r.MessageID, State: r.Status, Acknowledged: r.Accepted,
 		Attempts: r.Attempts, Uncounted: r.Uncounted, Reason: r.Reason, StoredAt: r.StoredAt.UTC(), Since: r.Since.UTC(),
 		Digest: r.Digest[:], Headers: r.Headers, Payload: r.Payload,
-		Submitter: r.Submitter, NotBefore: r.Schedule.NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
+		Submitter: r.Submitter, NotBefore: protocol.HoldAsDelay(r.Schedule, r.StoredAt).NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
 		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, Place: r.Schedule.Place, Unique: r.Schedule.Unique,
 		CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
 		Deaths: r.Deaths, EraseAtEnd: r.EraseAtEnd, Started: r.Started,
@@ -80,6 +81,9 @@ func (j *jobLine) record() (queue.Record, error) {
 		Deaths: j.Deaths, EraseAtEnd: j.EraseAtEnd, Started: j.Started,
 		Type: j.Type, Worker: j.Worker, StartedAt: j.StartedAt, EndedAt: j.EndedAt, Forgotten: j.Forgotten,
 	}
+	// A held step keeps its delay, which the queue reads as a hold.
+	isUnsettledStep := strings.HasPrefix(j.ID, protocol.FinalStepPrefix) && len(j.Headers) > 0
+	r.Schedule.KeyInherited = isUnsettledStep && j.Key != "" && protocol.KeyOf(j.Headers) == ""
 	for _, a := range j.History {
 		answer, parts := history.Split(history.Output(a.outputMembers))
 		if !parts.Log.Exists() && !parts.Input.Exists() {

@@ -83,6 +83,13 @@ type Batch struct {
 	Size   int64  `json:"size"`
 	Counts Counts `json:"counts"`
 	Closed bool   `json:"closed,omitzero"`
+	// Parent is the id of the job that has submitted the batch, or empty.
+	Parent string `json:"parent,omitempty"`
+	// IDKey is the secret from which the members of a fan-out get their ids, or empty.
+	IDKey string `json:"idKey,omitempty"`
+	// Key and Priority are those that all members were given, and otherwise zero. The final step inherits them.
+	Key      string            `json:"key,omitempty"`
+	Priority protocol.Priority `json:"priority,omitzero"`
 	// Step is the final step, whose state is copied only when it has ended. A batch with one takes no new members.
 	Step Member `json:"step,omitzero"`
 	// ReleasedWithout counts the members that had not succeeded when a person released the step.

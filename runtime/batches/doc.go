@@ -11,6 +11,8 @@
 //     callback.
 //   - A final step is released only if every member has succeeded. Its batch is linked from before the
 //     step is stored until it has ended.
+//   - A batch has its parent before its first job is stored, and takes no job of a cancelled parent. The
+//     order to cancel it is stored before that parent's cancellation is answered.
 //   - Memory use depends neither on the size of a batch nor on the number of batches, except for a
 //     few bytes for each finished or linked batch.
 package batches

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
 )
@@ -48,6 +49,20 @@ func (h Hold) Cause(named bool) string {
 // sealed reports whether a batch, which can be nil, has its final step.
 func (b *Batch) sealed() bool { return b != nil && b.Step.Sequence != 0 }
 
+// share keeps the key and the priority that a job has in common with the members before it.
+func (b *Batch) share(job Job) {
+	if b.Size == 0 {
+		b.Key = job.Key
+		b.Priority = job.Priority
+	}
+	if b.Key != job.Key {
+		b.Key = ""
+	}
+	if b.Priority != job.Priority {
+		b.Priority = protocol.PriorityNormal
+	}
+}
+
 // surplus counts the members that an earlier run of the submitter has left, and its last run did not repeat.
 // They may be copies with other arguments, or items that no longer needed listing; only a person can tell.
 func (b *Batch) surplus() int64 {
@@ -62,11 +77,14 @@ func (b *Batch) holdsStep() bool {
 	return b.Counts.Stored == 0 && (b.Counts.Confirmed < b.Size || b.surplus() > 0)
 }
 
+// awaitsStep reports whether the members have announced a final step that is not stored yet.
+func (b *Batch) awaitsStep() bool { return b.StepFollows && !b.sealed() && b.Cancellations == 0 }
+
 // LacksStep reports whether the members have announced a final step, and their submitter seems to have stopped before it.
 func (b *Batch) LacksStep(now time.Time) bool {
 	const submitterTimeout = time.Minute
 	stopped := b.Closed || b.Counts.Stored == 0 && now.Sub(b.UpdatedAt) >= submitterTimeout
-	return b.StepFollows && !b.sealed() && b.Cancellations == 0 && stopped
+	return b.awaitsStep() && stopped
 }
 
 // Link must precede the storing of a batch's final step, so that no crash can hide the step. It creates
@@ -83,13 +101,14 @@ func (t *Tracker) Link(ctx context.Context, s Submission) (known *Member, err er
 			if records := x.acknowledged([]Member{b.Step}); len(records) > 0 {
 				known = &records[0]
 			}
-		case s.cancelled(b):
+		case s.cancelled(b) || x.isCancelled(s.Parent):
 			refusal = ErrCancelled
 		default:
 			if b == nil {
 				b = x.createEmpty(s.Owner, s.Name)
 			}
 			b.Listed = s.Listed
+			x.setParent(b, s.Parent)
 			x.link(b)
 		}
 		return nil
@@ -170,7 +189,7 @@ func (t *Tracker) Step(ctx context.Context, b *Batch) (Step, error) {
 // readStep reads the final step of the batch with an id from the queue, or else from the batch's record of it.
 func (x *transaction) readStep(id string, record Member) Step {
 	if job, found := x.inspect(waits.FinalStepPrefix + id); found {
-		waiting := job.Status == queue.StatusStored && waits.ForBatch(job.MessageID, job.StoredAt, job.Schedule.NotBefore)
+		waiting := job.Status == queue.StatusStored && job.Schedule.Held
 		return Step{JobRef: job.JobRef, State: job.Status, Waiting: waiting}
 	}
 	step := Step{JobRef: record.Ref(), State: record.State}

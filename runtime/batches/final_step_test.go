@@ -35,7 +35,7 @@ func (f *flow) storeStep() {
 func (f *flow) storeStepJob() {
 	f.apply(queue.Batch{Stores: []queue.StoreRequest{{
 		Job:      protocol.Job{MessageID: mayStep, Payload: []byte("x")},
-		Schedule: &protocol.Schedule{NotBefore: time.Now().Add(waits.FinalStepDelay)},
+		Schedule: &protocol.Schedule{Held: true},
 	}}})
 	f.apply(queue.Batch{Accepts: []queue.JobRef{f.ref(mayStep)}})
 }

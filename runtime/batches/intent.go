@@ -16,7 +16,7 @@ import (
 const joinTimeout = 5 * time.Second
 
 var (
-	// ErrCancelled refuses a submitter that began before its batch was cancelled.
+	// ErrCancelled refuses a submitter that began before its batch was cancelled, or is a cancelled job.
 	ErrCancelled = errors.New("the batch was cancelled after this submission began")
 	errJoining   = errors.New("jobs that are being stored under the batch's name have not joined it yet; repeat the request")
 )
@@ -36,6 +36,8 @@ type Submission struct {
 
 	// FanOut leaves out the jobs that the batch has, whatever became of them. A sealed batch always does.
 	FanOut bool `json:"-"`
+	// Parent is the id of the job that submits the batch, or empty.
+	Parent string `json:"-"`
 	// Listed, unless nil, is how many members the submitter of a final step has sent before it.
 	Listed *int64 `json:"-"`
 	// Resume leaves out the jobs whose success the batch has on record. With AnyBatch, the record can be
@@ -59,6 +61,8 @@ func (s *Submission) cancelled(b *Batch) bool {
 type Intent struct {
 	// Known has the records of the jobs that Submission.Resume or FanOut has left out, by id.
 	Known map[string]Member
+	// IDs has the ids under which the jobs of a fan-out must be stored, by those that they came with.
+	IDs map[string]string
 
 	tracker    *Tracker
 	submission Submission
@@ -130,12 +134,26 @@ func (x *transaction) announce(in *Intent) error {
 		b = x.named(ID(s.Owner, s.Name))
 	}
 	x.sealIfStepExists(b)
+	parentCancelled := x.isCancelled(s.Parent)
+	if b == nil && parentCancelled {
+		return ErrCancelled
+	}
+	// The batch must have its parent and its key before a job is stored.
+	ofJobOrFanOut := s.Parent != "" || s.FanOut
+	if ofJobOrFanOut && s.Name != "" && !s.Replace {
+		if b == nil {
+			b = x.createEmpty(s.Owner, s.Name)
+		}
+		x.setParent(b, s.Parent)
+		x.keyIDs(in, b)
+	}
 	in.batches = x.concerned(s)
 	in.Known = x.known(s, b)
 	s.Jobs = slices.DeleteFunc(slices.Clone(s.Jobs), func(job Job) bool { return in.Known[job.MessageID].ID != "" })
 	// A fan-out that adds nothing is no submitter to stop, so that its parent can go on.
 	onlyRepeats := s.FanOut && len(s.Jobs) == 0
-	if s.cancelled(b) && !onlyRepeats {
+	cancelled := parentCancelled || s.cancelled(b)
+	if cancelled && !onlyRepeats {
 		return ErrCancelled
 	}
 	if err := x.checkSeal(b, s.Jobs); err != nil {

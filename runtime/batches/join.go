@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -19,6 +20,11 @@ type Job struct {
 	Digest uint32 `json:"sum,omitzero"`
 	// File is the name of the file that the job was made of, as FileName returns it, or empty.
 	File string `json:"file,omitempty"`
+	// Key and Priority are those that the submitter has given the job.
+	Key      string            `json:"key,omitempty"`
+	Priority protocol.Priority `json:"priority,omitzero"`
+	// HashedEnd is what that function returns for the member of a fan-out, and otherwise 0.
+	HashedEnd int `json:"-"`
 	// New is set if the batch's owner has stored the job just now.
 	New bool `json:"-"`
 	// OwnIfAnonymous makes the job count as the owner's if it has no submitter.
@@ -44,11 +50,24 @@ func (t *Tracker) Add(ctx context.Context, owner, name string, jobs []Job) error
 		x.sealIfStepExists(b)
 		refusal = x.checkSeal(b, jobs)
 		if refusal == nil {
-			x.add(Submission{Owner: owner, Name: name}, jobs)
+			x.add(Submission{Owner: owner, Name: name}, x.withOptions(jobs))
 		}
 		return nil
 	})
 	return cmp.Or(err, refusal)
+}
+
+// withOptions adds the keys and priorities that the queue has for stored jobs. A key that equals the
+// job's type is the flow's default, and not the submitter's.
+func (x *transaction) withOptions(jobs []Job) []Job {
+	jobs = slices.Clone(jobs)
+	for i, stored := range describeJobs(x, jobs, func(job Job) int64 { return job.StoreSeq }) {
+		jobs[i].Priority = stored.Schedule.Priority
+		if stored.Schedule.Key != stored.Type {
+			jobs[i].Key = stored.Schedule.Key
+		}
+	}
+	return jobs
 }
 
 // checkSeal returns ErrSealed if a batch, which can be nil, has its final step and lacks one of the jobs.
@@ -96,6 +115,7 @@ func (x *transaction) add(s Submission, jobs []Job) {
 				b = x.create(s.Owner, s.Name)
 			}
 			if m.batch != b {
+				b.share(job)
 				m = x.appendMember(b, job.MessageID)
 				if s.Overwrites[job.MessageID] {
 					b.Overwrites++
@@ -117,7 +137,7 @@ func (x *transaction) add(s Submission, jobs []Job) {
 		m.batch.HasFiles = m.batch.HasFiles || m.File != ""
 		joined = append(joined, m)
 	}
-	if s.StepFollows && b != nil && !b.sealed() {
+	if s.StepFollows && b != nil && b.Size > 0 && !b.sealed() {
 		b.StepFollows = true
 		x.link(b)
 	}

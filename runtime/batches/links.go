@@ -2,7 +2,6 @@ package batches
 
 import (
 	"context"
-	"errors"
 	"math"
 	"strings"
 	"time"
@@ -22,12 +21,16 @@ func (t *Tracker) loadLinks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x, links := t.begin(ctx), map[string]time.Time{}
+	x, links, unsealed := t.begin(ctx), map[string]time.Time{}, map[string]bool{}
 	for _, record := range records {
 		id := strings.TrimPrefix(record.Key, firstLinkKey)
 		links[id] = time.Time{}
-		if b := x.named(id); b != nil {
+		b := x.named(id)
+		if b != nil {
 			links[id] = b.CreatedAt
+		}
+		if b != nil && b.awaitsStep() {
+			unsealed[id] = true
 		}
 	}
 	if x.err != nil {
@@ -36,6 +39,7 @@ func (t *Tracker) loadLinks(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.links = links
+	t.unsealed = unsealed
 	return nil
 }
 
@@ -46,6 +50,7 @@ func (x *transaction) noteLinks() {
 		if id, isLink := strings.CutPrefix(key, firstLinkKey); isLink && value == nil {
 			delete(x.links, id)
 			delete(x.incomplete, id)
+			delete(x.unsealed, id)
 		}
 	}
 	for _, b := range x.batches {
@@ -57,6 +62,10 @@ func (x *transaction) noteLinks() {
 			x.links[id] = b.CreatedAt
 		}
 		_, linked := x.links[id]
+		delete(x.unsealed, id)
+		if linked && b.awaitsStep() {
+			x.unsealed[id] = true
+		}
 		_, held := x.heldSteps[id]
 		if linked && (b.Counts.Stored == 0 || held || x.incomplete[id]) {
 			x.checkStepLocked(id)
@@ -90,11 +99,8 @@ func (t *Tracker) Needed(ctx context.Context, ids []string) (map[string]string, 
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	if !t.loaded() {
-		err := t.Flush(ctx) // which loads the links even if it cannot write
-		if !t.loaded() {
-			return nil, errors.Join(errNotLoaded, err)
-		}
+	if err := t.load(ctx); err != nil {
+		return nil, err
 	}
 	// A member can end before its request has added it to the batch. The intents are read first, because
 	// one that ends meanwhile leaves a link.

@@ -59,6 +59,26 @@ func linkKey(id string) string { return firstLinkKey + id }
 // The links lie between these keys.
 const firstLinkKey, lastLinkKey = "t/", "t0"
 
+// parentKey says that the job with an id has submitted a batch.
+func parentKey(id string, number int64) string {
+	return firstParentKey + id + Separator + strconv.FormatInt(number, 10)
+}
+
+// splitParentKey is the inverse of parentKey.
+func splitParentKey(key string) (id string, number int64) {
+	id, digits, _ := strings.CutLast(strings.TrimPrefix(key, firstParentKey), Separator)
+	return id, decodeNumber(digits)
+}
+
+// The parents lie between these keys.
+const firstParentKey, lastParentKey = "p/", "p0"
+
+// stopKey holds the order to cancel the batch with an id.
+func stopKey(id string) string { return firstStopKey + id }
+
+// The orders lie between these keys.
+const firstStopKey, lastStopKey = "x/", "x0"
+
 // The intents lie between these keys, the oldest first.
 const firstIntentKey, lastIntentKey = "i/", "i0"
 
@@ -166,7 +186,7 @@ func decodeChunk(value []byte, size int) []Member {
 
 func decodeBatch(value []byte) *Batch {
 	b := new(Batch)
-	if json.Unmarshal(value, b) != nil || b.Number <= 0 || b.Size < 0 || b.Size > maxSize {
+	if json.Unmarshal(value, b) != nil || b.Number <= 0 || b.Size < 0 || b.Size > maxSize || b.Priority > protocol.PriorityLow {
 		return nil
 	}
 	return b
@@ -184,8 +204,17 @@ func decodeSubmission(value []byte) Submission {
 	return s
 }
 
+// decodeStop returns an order without rights if the value is damaged. That still stops its own batch.
+func decodeStop(value []byte) *stop {
+	order := new(stop)
+	if json.Unmarshal(value, order) != nil {
+		return new(stop)
+	}
+	return order
+}
+
 // encode cannot fail, because all times are those of a clock or were decoded.
-func encode[T chunk | Batch | Completion | Submission](value *T) []byte {
+func encode[T chunk | Batch | Completion | Submission | stop](value *T) []byte {
 	encoded, _ := json.Marshal(value, jsontext.AllowInvalidUTF8(true))
 	return encoded
 }

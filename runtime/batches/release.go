@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
 )
@@ -65,10 +64,21 @@ func (t *Tracker) HeldStepOf(jobID string) (HeldStep, bool) {
 func (t *Tracker) IncompleteBatch() (id string, count int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.incomplete) == 0 {
+	return firstAndCount(t.incomplete)
+}
+
+// UnsealedBatch is IncompleteBatch, and includes the batches whose submitter may still be at work.
+func (t *Tracker) UnsealedBatch() (id string, count int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return firstAndCount(t.unsealed)
+}
+
+func firstAndCount(ids map[string]bool) (string, int) {
+	if len(ids) == 0 {
 		return "", 0
 	}
-	return slices.Min(slices.Collect(maps.Keys(t.incomplete))), len(t.incomplete)
+	return slices.Min(slices.Collect(maps.Keys(ids))), len(ids)
 }
 
 func (t *Tracker) setIncomplete(id string, incomplete bool) {
@@ -107,27 +117,7 @@ func (t *Tracker) checkAllSteps() {
 	}
 }
 
-// releaseSteps does the checks that checkStep asks for, until ctx ends.
-func (t *Tracker) releaseSteps(ctx context.Context) {
-	retry := backoff.Exponential{Initial: refreshDelay, Max: maxRetry}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.stepsDue:
-		}
-		if err := t.checkSteps(ctx); err == nil {
-			retry.Reset()
-		} else if ctx.Err() == nil {
-			t.options.Log.Info("The final step of a batch could not be checked; trying again", "cause", err.Error())
-			select {
-			case <-ctx.Done():
-			case <-t.options.Clock.After(retry.Next()):
-			}
-		}
-	}
-}
-
+// checkSteps does the checks that checkStep has asked for.
 func (t *Tracker) checkSteps(ctx context.Context) error {
 	t.mu.Lock()
 	ids := t.stepsToCheck
@@ -190,7 +180,7 @@ func (t *Tracker) releaseStep(ctx context.Context, id string) (*HeldStep, error)
 	case b.holdsStep():
 		hold, err := t.findHold(ctx, b)
 		return &HeldStep{Batch: id, Sequence: step.StoreSeq, Hold: hold}, err
-	case b.State() == StateComplete && !x.awaitsJobs(b):
+	case b.State() == StateComplete && !x.awaitsJobs(b) && t.stopOf(id) == nil:
 		return nil, t.options.RunNow(ctx, step.JobRef, "")
 	}
 	return nil, nil

@@ -153,6 +153,7 @@ func (r *removal) advance(x *transaction) {
 		if x.named(b.ID()) == current {
 			x.written[nameKey(b.ID())] = nil
 		}
+		x.deleteParent(current)
 		r.begun, r.position, x.batches[b.Number] = true, 0, nil
 		x.removing.Store(b.Number)
 	case r.position < b.Size:

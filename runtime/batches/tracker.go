@@ -23,8 +23,10 @@ type Options struct {
 	Storing func(ctx context.Context, ids []string) (bool, error)
 	// OnCallbacks is called after each write that may have added callbacks.
 	OnCallbacks func()
-	// RunNow ends the delay of a job.
+	// RunNow releases a held job.
 	RunNow func(ctx context.Context, ref queue.JobRef, audit string) error
+	// Cancel cancels those of the jobs that have not ended, and returns when that is durable.
+	Cancel func(ctx context.Context, refs []queue.JobRef, audit string) error
 	// Window returns how long the queue remembers a finished job now.
 	Window func() time.Duration
 	// SweepEvery is how often old batches are removed.
@@ -66,9 +68,10 @@ type Tracker struct {
 	changed  chan struct{} // holds a token while there are changes
 	checkDue chan struct{} // holds a token while all batches need a check
 	stepsDue chan struct{} // holds a token while there are stepsToCheck
+	stopsDue chan struct{} // holds a token while there are stops
 	stopped  chan struct{}
 
-	// loadedEpoch is the load whose stored intents and links are in memory.
+	// loadedEpoch is the load whose stored intents, links, parents and stops are in memory.
 	loadedEpoch atomic.Uint64
 	// announced counts the records of intents. It belongs to Run.
 	announced uint64
@@ -81,11 +84,17 @@ type Tracker struct {
 	largest []Batch
 	// links says when the linked batches were created, by their ids. The time is zero if the batch is gone.
 	links map[string]time.Time
+	// unsealed has the ids of the linked batches whose final step is announced, and not stored.
+	unsealed map[string]bool
 	// stepsToCheck and heldSteps have final steps by the ids of their batches.
 	stepsToCheck map[string]bool
 	heldSteps    map[string]HeldStep
 	// incomplete has the ids of the linked batches that lack their step.
 	incomplete map[string]bool
+	parents    parentIndex
+	// stops has the orders that are not carried out yet, by the ids of their batches. stopRound is closed after each try.
+	stops     map[string]*stop
+	stopRound chan struct{}
 	// resolving is set while abandoned intents are left, unless the last step has failed.
 	resolving bool
 	// writing is set while changes are on their way to the queue.
@@ -107,7 +116,8 @@ func New(options Options) *Tracker {
 		intents: map[string]*Intent{}, held: map[int64]time.Time{}, links: map[string]time.Time{},
 		changed: make(chan struct{}, 1), checkDue: make(chan struct{}, 1), stopped: make(chan struct{}),
 		stepsDue: make(chan struct{}, 1), stepsToCheck: map[string]bool{}, heldSteps: map[string]HeldStep{},
-		incomplete: map[string]bool{},
+		incomplete: map[string]bool{}, unsealed: map[string]bool{}, parents: parentIndex{},
+		stops: map[string]*stop{}, stopsDue: make(chan struct{}, 1), stopRound: make(chan struct{}),
 	}
 }
 
@@ -120,7 +130,10 @@ func (t *Tracker) Run(ctx context.Context) {
 	defer background.Wait()
 	defer close(t.stopped)
 	background.Go(func() { t.maintain(ctx) })
-	background.Go(func() { t.releaseSteps(ctx) })
+	background.Go(func() { t.whenever(ctx, t.stepsDue, t.checkSteps, "The final step of a batch could not be checked") })
+	background.Go(func() {
+		t.whenever(ctx, t.stopsDue, t.stopBatches, "The batch of a cancelled job could not be cancelled")
+	})
 	var due, holdsDue <-chan time.Time
 	retry := backoff.Exponential{Initial: refreshDelay, Max: maxRetry}
 	for {
@@ -151,6 +164,27 @@ func (t *Tracker) Run(ctx context.Context) {
 				retry.Reset()
 			} else if ctx.Err() == nil {
 				t.options.Log.Info("The counts of batches could not be updated; trying again", "cause", err.Error())
+			}
+		}
+	}
+}
+
+// whenever calls do for each token of due until ctx ends, with a pause after an error.
+func (t *Tracker) whenever(ctx context.Context, due <-chan struct{}, do func(context.Context) error, failure string) {
+	retry := backoff.Exponential{Initial: refreshDelay, Max: maxRetry}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-due:
+		}
+		if err := do(ctx); err == nil {
+			retry.Reset()
+		} else if ctx.Err() == nil {
+			t.options.Log.Info(failure+"; trying again", "cause", err.Error())
+			select {
+			case <-ctx.Done():
+			case <-t.options.Clock.After(retry.Next()):
 			}
 		}
 	}
@@ -192,11 +226,10 @@ func (t *Tracker) step(ctx context.Context, requests []*request) (err error) {
 		return errNotLoaded
 	}
 	if t.loadedEpoch.Load() != uint64(epoch) {
-		if err := t.loadIntents(ctx); err != nil {
-			return err
-		}
-		if err := t.loadLinks(ctx); err != nil {
-			return err
+		for _, load := range []func(context.Context) error{t.loadIntents, t.loadLinks, t.loadParents, t.loadStops} {
+			if err := load(ctx); err != nil {
+				return err
+			}
 		}
 		t.loadedEpoch.Store(uint64(epoch))
 	}
@@ -219,7 +252,19 @@ func (t *Tracker) step(ctx context.Context, requests []*request) (err error) {
 	})
 }
 
-// loaded reports whether the intents and links in memory are those of the newest load.
+// load returns an error unless the tracker is loaded, or becomes so now.
+func (t *Tracker) load(ctx context.Context) error {
+	if t.loaded() {
+		return nil
+	}
+	err := t.Flush(ctx) // which loads even if it cannot write
+	if !t.loaded() {
+		return errors.Join(errNotLoaded, err)
+	}
+	return nil
+}
+
+// loaded reports whether the records in memory are those of the newest load.
 func (t *Tracker) loaded() bool {
 	epoch := t.options.Epoch()
 	return epoch != 0 && t.loadedEpoch.Load() == uint64(epoch)
@@ -300,7 +345,8 @@ func (t *Tracker) Flush(ctx context.Context) error {
 func (t *Tracker) Lagging() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.writing || len(t.changes)+len(t.intents)+len(t.held)+len(t.stepsToCheck) > 0 || t.unchecked.Load() || t.releasing.Load()
+	pending := len(t.changes) + len(t.intents) + len(t.held) + len(t.stepsToCheck) + len(t.stops)
+	return t.writing || pending > 0 || t.unchecked.Load() || t.releasing.Load()
 }
 
 func signal(c chan<- struct{}) {

@@ -62,6 +62,8 @@ type flow struct {
 	// storing is set while a submission whose caller has gone may still be written.
 	storing  atomic.Bool
 	releases atomic.Int64
+	// refusesCancels makes the producer fail the tracker's cancellations.
+	refusesCancels atomic.Bool
 }
 
 func withFlow(t *testing.T, test func(*flow)) {
@@ -87,7 +89,7 @@ func (f *flow) start() {
 	_, epoch, err := f.q.Load(f.t.Context(), "", func(queue.Row) error { return nil })
 	f.must(err)
 	tracker := New(Options{
-		Queue: store.From(f.q), Epoch: func() queue.Epoch { return epoch }, OnCallbacks: func() {}, RunNow: f.runNow,
+		Queue: store.From(f.q), Epoch: func() queue.Epoch { return epoch }, OnCallbacks: func() {}, RunNow: f.runNow, Cancel: f.cancel,
 		Storing:    func(context.Context, []string) (bool, error) { return f.storing.Load(), nil },
 		Window:     func() time.Duration { return window },
 		SweepEvery: sweepEvery, Clock: clock.RealClock{}, Log: logr.Discard(),

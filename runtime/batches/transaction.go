@@ -209,6 +209,7 @@ func (x *transaction) committed() {
 		x.forgetLocked(in)
 	}
 	x.noteLinks()
+	x.noteDeletedParents()
 	for number, b := range x.batches {
 		delete(x.held, number)
 		if b != nil && !b.heldUntil().IsZero() {

@@ -235,9 +235,10 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 }
 
 // limitedKey returns the key that a submission counts against, or 0. A known repeat adds no job, and
-// the replacement of a key's dead letter may be what unblocks that key. A failure job is always stored.
+// the replacement of a key's dead letter may be what unblocks that key. A failure job is always stored,
+// and so is a final step whose members may have filled the key.
 func (in *intake) limitedKey(m protocol.Produced) protocol.KeyHash {
-	if in.cfg.KeyMaxJobs == 0 || m.Schedule == nil || protocol.IsFailureJob(m.Job.MessageID) {
+	if in.cfg.KeyMaxJobs == 0 || m.Schedule == nil || m.Schedule.KeyInherited || protocol.IsFailureJob(m.Job.MessageID) {
 		return 0
 	}
 	merges := m.Replaces != nil && m.Replaces.Merge

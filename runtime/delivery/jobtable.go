@@ -234,6 +234,7 @@ func (t *jobTable) moveDelayed(j *job, due Now) bool {
 		return false
 	}
 	t.withdraw(j)
+	j.EndHold()
 	t.park(j, waits.Backoff, due)
 	return true
 }

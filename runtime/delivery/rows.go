@@ -91,8 +91,8 @@ func (r *PackedRows) Add(row queue.Row) {
 	case row.MessageID == "":
 		r.err = fmt.Errorf("%w: row %d has no message id", queue.ErrConflict, row.StoreSeq)
 	case inMemory:
-		r.whole = append(r.whole, wholeRow{meta, row.MessageID, row.Schedule.NotBefore})
-	case !r.indexed.Add(meta, row.MessageID, row.Schedule.NotBefore):
+		r.whole = append(r.whole, wholeRow{meta, row.MessageID, backlog.StartOf(&row.Schedule)})
+	case !r.indexed.Add(meta, row.MessageID, backlog.StartOf(&row.Schedule)):
 		r.packed.Add(meta, row.MessageID)
 	}
 	if row.CancelRequested {

@@ -46,6 +46,7 @@ func (in *intake) scheduleOf(m *protocol.Produced) *protocol.Schedule {
 		keyed = *m.Schedule
 	}
 	keyed.Key = key
+	keyed.KeyInherited = keyed.Held
 	return &keyed
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // write sends the next batch if none is in flight and there is something to write. A host
@@ -136,10 +135,7 @@ func (c *Controller) stored(now Now, h *handshake, result queue.StoreResult, cur
 	j := newJobOf(backlog.MetaOfStored(body, result), body)
 	if options != nil {
 		j.SetOptions(options)
-		c.jobs.backlog.SetNotBefore(j, options.NotBefore)
-		if waits.ForBatch(h.id, c.wall(now), options.NotBefore) {
-			j.Wait = waits.Batch
-		}
+		c.jobs.backlog.SetNotBefore(j, backlog.StartOf(options))
 	}
 	c.classifier.check(j)
 	if !c.keepsPayload(j, options != nil || j.HasOptions()) {

@@ -12,7 +12,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// maxCancelPage is the default and the bound of JobQuery.Limit in CancelJobs.
+// maxCancelPage is the default and the bound of JobQuery.Limit in JobsToCancel.
 const maxCancelPage = 10_000
 
 // ErrCannotForce refuses to force the cancellation of a job whose worker would not stop it.
@@ -163,27 +163,15 @@ func (r *jobRequests) request(ctx context.Context, ref queue.JobRef, doing strin
 	}
 }
 
-func (r *jobRequests) cancelPage(ctx context.Context, q JobQuery, audit string) (BulkCancellation, error) {
+func (r *jobRequests) pageToCancel(ctx context.Context, q JobQuery) (JobPage, error) {
 	if q.State != "" && q.State != queue.StatusStored && !isPhase(q.State) {
-		return BulkCancellation{}, fmt.Errorf("%w: state %q is not %s or one of %v", protocol.ErrInvalid, q.State, queue.StatusStored, jobPhases)
+		return JobPage{}, fmt.Errorf("%w: state %q is not %s or one of %v", protocol.ErrInvalid, q.State, queue.StatusStored, jobPhases)
 	}
 	if err := r.queue.require("cancelling"); err != nil {
-		return BulkCancellation{}, err
+		return JobPage{}, err
 	}
 	q.Limit = min(cmp.Or(max(q.Limit, 0), maxCancelPage), maxCancelPage)
-	page, err := r.listStored(ctx, q)
-	if err != nil {
-		return BulkCancellation{}, err
-	}
-	refs := make([]queue.JobRef, len(page.Jobs))
-	for i, j := range page.Jobs {
-		refs[i] = j.JobRef
-	}
-	done, err := r.cancelEach(ctx, refs, audit)
-	if err == nil {
-		done.Next = page.Next
-	}
-	return done, err
+	return r.listStored(ctx, q)
 }
 
 func (r *jobRequests) cancelEach(ctx context.Context, all []queue.JobRef, audit string) (done BulkCancellation, err error) {

@@ -170,12 +170,12 @@ func TestJobsAreListedAndCancelledInPages(t *testing.T) {
 		gives(t, "a listed job", "job-00002 running a")(fmt.Sprint(page.Jobs[0].MessageID, " ", page.Jobs[0].Phase, " ", page.Jobs[0].Worker), err)
 		_, err = count("sleeping")
 		failsWith(t, "an unknown state", err, protocol.ErrInvalid)
-		_, err = f.producer.CancelJobs(t.Context(), endpoint.JobQuery{State: queue.StatusConfirmed}, "alice")
+		_, err = cancelPage(t, f.producer, endpoint.JobQuery{State: queue.StatusConfirmed}, "alice")
 		failsWith(t, "cancelling finished jobs", err, protocol.ErrInvalid)
 
 		total := 0
 		for q := (endpoint.JobQuery{State: "runnable", Limit: 100}); ; {
-			done, err := f.producer.CancelJobs(t.Context(), q, "alice")
+			done, err := cancelPage(t, f.producer, q, "alice")
 			failsWith(t, "cancelling a page", err, nil)
 			if total, q.After = total+done.Cancelled+done.Requested, done.Next; done.Next == 0 {
 				break
@@ -184,7 +184,7 @@ func TestJobsAreListedAndCancelledInPages(t *testing.T) {
 		pass(time.Second)
 		gives(t, "reported", 117)(total, nil)
 		gives(t, "cancelled", 117)(count(queue.StatusCancelled))
-		gives(t, "the rest", endpoint.BulkCancellation{Cancelled: 1, Requested: 1})(f.producer.CancelJobs(t.Context(), endpoint.JobQuery{}, "bob"))
+		gives(t, "the rest", endpoint.BulkCancellation{Cancelled: 1, Requested: 1})(cancelPage(t, f.producer, endpoint.JobQuery{}, "bob"))
 		gives(t, "audit", []string{
 			"cancel: 100 jobs in bulk: alice", "cancel: 17 jobs in bulk: alice", "cancel: 2 jobs in bulk: bob",
 		})(f.auditTrail(t))
@@ -335,7 +335,7 @@ func TestJobsAreListedAndCancelledByKey(t *testing.T) {
 		gives(t, "keys", []endpoint.KeySummary{{Key: "big", Waiting: 3}, {Key: "small", Waiting: 1}})(f.producer.BusiestKeys(t.Context(), 0))
 		gives(t, "phase", delivery.JobBlocked)(f.inspect(t, 2).Phase, nil)
 		gives(t, "cancelled", endpoint.BulkCancellation{Cancelled: 2})(
-			f.producer.CancelJobs(t.Context(), endpoint.JobQuery{State: "blocked", Key: "big"}, "alice"))
+			cancelPage(t, f.producer, endpoint.JobQuery{State: "blocked", Key: "big"}, "alice"))
 		page, err := f.producer.ListJobs(t.Context(), endpoint.JobQuery{Key: "big"})
 		var states []string
 		for _, j := range page.Jobs {
@@ -343,4 +343,19 @@ func TestJobsAreListedAndCancelledByKey(t *testing.T) {
 		}
 		gives(t, "the key's jobs", []string{"stored runnable", "cancelled ", "cancelled "})(states, err)
 	})
+}
+
+// cancelPage cancels one page of jobs, as the job service does.
+func cancelPage(t *testing.T, p *endpoint.Producer, q endpoint.JobQuery, audit string) (endpoint.BulkCancellation, error) {
+	page, err := p.JobsToCancel(t.Context(), q)
+	if err != nil {
+		return endpoint.BulkCancellation{}, err
+	}
+	var refs []queue.JobRef
+	for _, job := range page.Jobs {
+		refs = append(refs, job.JobRef)
+	}
+	done, err := p.CancelEach(t.Context(), refs, audit)
+	done.Next = page.Next
+	return done, err
 }

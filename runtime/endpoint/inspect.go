@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -278,13 +277,9 @@ func (jq *jobQueries) summaryOf(info queue.JobInfo, listed delivery.ListedJob) J
 	return JobSummary{JobInfo: info, Phase: listed.Phase, Wait: listed.Wait, BlockedBy: listed.BlockedBy, DelayReason: listed.DelayReason}
 }
 
-// describeFinalStep says what a final step waits for, in place of its delay.
+// describeFinalStep says what a final step waits for.
 func (jq *jobQueries) describeFinalStep(info *queue.JobInfo, blockedBy *string) {
-	if !waits.ForBatch(info.MessageID, info.StoredAt, info.Schedule.NotBefore) {
-		return
-	}
-	info.Schedule.NotBefore = time.Time{}
-	if *blockedBy != waits.Batch.Meaning().Text {
+	if !info.Schedule.Held || *blockedBy != waits.Batch.Meaning().Text {
 		return
 	}
 	*blockedBy = fmt.Sprintf("the jobs of batch %q", strings.TrimPrefix(info.MessageID, waits.FinalStepPrefix))

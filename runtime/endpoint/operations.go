@@ -59,13 +59,13 @@ func (p *Producer) ForceCancel(ctx context.Context, ref queue.JobRef, audit stri
 	return p.requests.forceCancel(ctx, ref, audit)
 }
 
-// CancelJobs cancels one page of stored jobs, at most 10,000, and returns when that is durable. The
-// audit line counts them. A state of finished jobs is an error that wraps protocol.ErrInvalid.
-func (p *Producer) CancelJobs(ctx context.Context, q JobQuery, audit string) (BulkCancellation, error) {
-	return p.requests.cancelPage(ctx, q, audit)
+// JobsToCancel returns one page of stored jobs for CancelEach, at most 10,000. A state of finished jobs is an
+// error that wraps protocol.ErrInvalid.
+func (p *Producer) JobsToCancel(ctx context.Context, q JobQuery) (JobPage, error) {
+	return p.requests.pageToCancel(ctx, q)
 }
 
-// CancelEach is CancelJobs for the given jobs. It ignores those that have finished.
+// CancelEach cancels those of the jobs that have not finished, and returns when that is durable. The audit line counts them.
 func (p *Producer) CancelEach(ctx context.Context, refs []queue.JobRef, audit string) (BulkCancellation, error) {
 	return p.requests.cancelEach(ctx, refs, audit)
 }

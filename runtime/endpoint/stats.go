@@ -32,6 +32,9 @@ type ProducerStats struct {
 	// IncompleteBatches counts the batches whose submitter has stopped before the final step, and IncompleteBatch is one of them.
 	IncompleteBatches int
 	IncompleteBatch   string
+	// UnsealedBatches and UnsealedBatch also include those whose submitter may still be at work.
+	UnsealedBatches int
+	UnsealedBatch   string
 	// BatchesLag says that earlier writes may yet release a final step.
 	BatchesLag bool
 	// FailureJobsMayFollow says that jobs which have ended may yet add the jobs of their failure tasks.
@@ -95,6 +98,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 		p.nameKeys(ctx, unnamed, &stats.TroubledKeys)
 	}
 	stats.IncompleteBatch, stats.IncompleteBatches = p.queue.batches.IncompleteBatch()
+	stats.UnsealedBatch, stats.UnsealedBatches = p.queue.batches.UnsealedBatch()
 	stats.Refused = p.refused.Counts()
 	_, stats.Results = p.results.get()
 	stats.EvictedResults = p.results.recentlyEvicted()

@@ -19,6 +19,8 @@ type Submission struct {
 	// Replaces, unless nil, is the job whose id this one takes over. A Client does not send it, because
 	// the caller has to check the submitter's rights.
 	Replaces *protocol.Replacement
+	// Schedule, unless nil, takes the place of the options in the job's headers. A Client does not send it.
+	Schedule *protocol.Schedule
 	// Reply takes the answer of Post; SubmitBatch returns it instead.
 	Reply Reply
 }

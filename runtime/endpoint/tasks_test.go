@@ -186,7 +186,7 @@ func testTypesOfPendingCallbacks(t *testing.T) {
 	<-time.After(time.Second)
 	f.must(f.producer.Drop(t.Context(), refs[0], "test"))
 	f.replaceDeadLetter(refs[1])
-	_, err := f.producer.CancelJobs(t.Context(), endpoint.JobQuery{Type: "mail"}, "test")
+	_, err := cancelPage(t, f.producer, endpoint.JobQuery{Type: "mail"}, "test")
 	f.must(err)
 	for range 2 {
 		f.stop()

@@ -63,6 +63,8 @@ type Job struct {
 	Warning string `json:"warning,omitempty"`
 	// Batch is the id of the batch whose member or final step the job is. It is set only on request.
 	Batch string `json:"batch,omitempty"`
+	// UnfinishedBatches counts the batches that cancelling the job would cancel. It is set with Batch.
+	UnfinishedBatches int `json:"unfinishedBatches,omitzero"`
 	// RunningSince is when the running attempt started.
 	RunningSince time.Time `json:"runningSince,omitzero"`
 	Kept         Kept      `json:"kept,omitzero"`
@@ -182,6 +184,9 @@ type Cancellation struct {
 	// HangPolicy is the policy that force applied. HandlerMayStillRun is set for Disconnect.
 	HangPolicy         string `json:"hangPolicy,omitempty"`
 	HandlerMayStillRun bool   `json:"handlerMayStillRun,omitempty"`
+	// Batches counts the job's batches that were cancelled, and ForbiddenBatches those that the caller may not cancel.
+	Batches          int `json:"batches,omitzero"`
+	ForbiddenBatches int `json:"forbiddenBatches,omitzero"`
 }
 
 // BulkCancellation is the answer to the cancellation of one page of jobs.

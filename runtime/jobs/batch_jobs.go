@@ -130,7 +130,7 @@ func pageLimit(limit int) int { return min(cmp.Or(max(limit, 0), DefaultPage), M
 
 // CancelBatch cancels one page of a batch's jobs. Without the verb cancel, it leaves out the jobs that
 // another account has replaced. Without a filter, it also stops those who are submitting the batch,
-// and first cancels its final step.
+// first cancels its final step, and last the batches of the jobs that have ended.
 func (s Service) CancelBatch(ctx context.Context, name string, q endpoint.JobQuery, reason string) (endpoint.BulkCancellation, error) {
 	q.State = cmp.Or(q.State, queue.StatusStored)
 	q.Limit = min(cmp.Or(max(q.Limit, 0), MaxScan), MaxScan)
@@ -162,14 +162,17 @@ func (s Service) CancelBatch(ctx context.Context, name string, q endpoint.JobQue
 	if err != nil {
 		return endpoint.BulkCancellation{}, err
 	}
-	mayCancelAll := sync.OnceValue(func() bool { return s.Caller.check(ctx, transport.VerbCancel) == nil })
+	by, checkVerb := s.canceller(ctx, s.Caller.audit(reason))
 	var refs []queue.JobRef
 	for _, m := range members {
-		if !m.foreign || mayCancelAll() {
+		if !m.foreign || checkVerb() == nil {
 			refs = append(refs, m.JobRef)
 		}
 	}
-	done, err := s.Producer.CancelEach(ctx, refs, s.Caller.audit(reason))
+	done, err := s.cancelEach(ctx, refs, s.Caller.audit(reason))
+	if err == nil && whole && next == 0 {
+		err = batchError(s.Producer.Batches().CancelDescendants(ctx, b, by))
+	}
 	if err != nil {
 		return endpoint.BulkCancellation{}, err
 	}

@@ -53,6 +53,12 @@ func (s *Server) FanOut(ctx context.Context, r *pb.FanOutRequest) (*pb.BatchStat
 		return nil, err
 	}
 	submission := batches.Submission{Name: name, FanOut: true, StepFollows: r.GetStepFollows(), Listed: r.Listed, Cancellations: new(int64)}
+	submission.Parent = r.GetParent()
+	if submission.Parent != "" {
+		if err := protocol.CheckID("the id of the parent", submission.Parent); err != nil {
+			return nil, err
+		}
+	}
 	request := Request{Submission: submission}
 	if err := service.submitAll(ctx, request, r.GetMembers()...); err != nil || !r.GetLast() {
 		return &pb.BatchStatus{}, err

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ const (
 	CanResume = "resume"
 	// CanFanOut is the name of the capability to give a batch a final step.
 	CanFanOut = "fan-out"
+	// canRecordParent is that of cancelling a batch with the job that has submitted it.
+	canRecordParent = "parent"
 )
 
 // fullPause is how long a submitter waits when the queue has no room for a batch's records.
@@ -94,15 +97,25 @@ func (s Service) markOwn(jobs []batches.Job) {
 }
 
 // announce must precede the caller's submissions that name a batch or replace a job. It fails like a
-// submission.
+// submission. It can change the ids of a fan-out's entries.
 func (s Service) announce(ctx context.Context, submission batches.Submission, entries []*Entry) (*batches.Intent, error) {
 	for _, e := range entries {
 		if e.Err == nil {
-			submission.Jobs = append(submission.Jobs, e.member())
+			job := e.member()
+			if submission.FanOut {
+				job.HashedEnd = batches.HashedEnd(e.Job.MessageID, e.Job.Payload)
+			}
+			submission.Jobs = append(submission.Jobs, job)
 		}
 	}
 	intent, err := s.Producer.Batches().Announce(ctx, submission)
-	return intent, joinError(submission.Name, err)
+	if err != nil {
+		return nil, joinError(submission.Name, err)
+	}
+	for _, e := range entries {
+		e.Job.MessageID = cmp.Or(intent.IDs[e.Job.MessageID], e.Job.MessageID)
+	}
+	return intent, nil
 }
 
 // joinError is batchError for a submission to the batch with a name.
@@ -110,7 +123,7 @@ func joinError(name string, err error) error {
 	switch {
 	case errors.Is(err, batches.ErrCancelled):
 		return &Error{Problem: BatchCancelled, Text: fmt.Sprintf(
-			"batch %q was cancelled after this submission began; begin again to run its other jobs after all", name)}
+			"batch %q, or the job that submits it, was cancelled after this submission began; begin again to run its other jobs after all", name)}
 	case errors.Is(err, batches.ErrSealed):
 		return &Error{Problem: BatchSealed, Text: fmt.Sprintf(
 			"batch %q already has its final step, so it takes no new job; give the new jobs a batch with another name", name)}

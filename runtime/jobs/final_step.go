@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +29,7 @@ func (s Service) submitFinalStep(ctx context.Context, r Request, e *Entry) {
 	if known != nil {
 		e.answerFrom(*known)
 	}
+	s.scheduleFinalStep(ctx, &r, id, e)
 	s.store(ctx, &r, []*Entry{e})
 	if known == nil {
 		s.seal(ctx, r, id, e)
@@ -45,7 +45,7 @@ func (s Service) replaceFinalStep(ctx context.Context, r Request, e *Entry) {
 		s.store(ctx, &r, entries)
 		return
 	}
-	found := false
+	found := e.Plan.found != 0  // without a replacement, it repeats the step
 	if e.Plan.Replaces != nil { // only a step that exists proves the caller's right to its batch
 		var err error
 		found, err = s.Producer.Batches().Relink(ctx, id)
@@ -55,6 +55,7 @@ func (s Service) replaceFinalStep(ctx context.Context, r Request, e *Entry) {
 		e.Err = &Error{Problem: AlreadyFinished, Text: "the final step or its batch is no longer kept, so nothing was replaced; submit a new batch"}
 		return
 	}
+	s.scheduleFinalStep(ctx, &r, id, e)
 	s.store(ctx, &r, entries)
 	s.replan(ctx, r, entries)
 	s.seal(ctx, r, id, e)
@@ -90,7 +91,6 @@ func makeFinalStep(job *protocol.Job, batchID string) error {
 		}
 		headers[key] = value
 	}
-	headers[protocol.HeaderDelay] = waits.FinalStepDelay.String()
 	headers[waits.FinalStepHeader] = batchID
 	job.Headers = headers
 	job.MessageID = waits.FinalStepPrefix + batchID
@@ -100,13 +100,31 @@ func makeFinalStep(job *protocol.Job, batchID string) error {
 	return job.Validate(0)
 }
 
-// withoutFinalStepDelay removes the delay that makeFinalStep has added. No batch would end it in a copy of the job.
-func withoutFinalStepDelay(job protocol.Job) protocol.Job {
-	if job.Headers[waits.FinalStepHeader] != "" && job.Headers[protocol.HeaderDelay] == waits.FinalStepDelay.String() {
-		job.Headers = maps.Clone(job.Headers)
-		delete(job.Headers, protocol.HeaderDelay)
+// scheduleFinalStep holds a final step, and gives it the key and the priority of its batch unless it has its own.
+// Its headers stay as they are, because a parent's repeat must have the digest that release 0.8 gave the step.
+func (s Service) scheduleFinalStep(ctx context.Context, r *Request, batchID string, step *Entry) {
+	if step.Err != nil || step.Plan.Answer != nil {
+		return
 	}
-	return job
+	b, err := s.Producer.Batches().Get(ctx, batchID)
+	if b == nil {
+		step.Err = cmp.Or(batchError(err), noSuchBatch(batchID))
+		return
+	}
+	schedule := protocol.Schedule{Held: true, Key: protocol.KeyOf(step.Job.Headers), Priority: b.Priority}
+	for name := range step.Job.Headers {
+		if protocol.OptionOf(name) == protocol.HeaderPriority {
+			schedule.Priority = protocol.PriorityOf(step.Job.Headers)
+		}
+	}
+	if schedule.Key == "" {
+		schedule.Key = b.Key
+		schedule.KeyInherited = b.Key != ""
+	} else if r.Replace { // an edit sends the key back that it has read
+		old, err := s.Producer.Inspect(ctx, step.Job.MessageID)
+		schedule.KeyInherited = err == nil && old.Schedule.KeyInherited && old.Schedule.Key == schedule.Key
+	}
+	r.stepSchedule = &schedule
 }
 
 // cancelFinalStep cancels a batch's final step, if it has an unfinished one.
@@ -119,7 +137,7 @@ func (s Service) cancelFinalStep(ctx context.Context, batchID, audit string) (en
 	if err != nil || step.Status != queue.StatusStored {
 		return endpoint.BulkCancellation{}, err
 	}
-	return s.Producer.CancelEach(ctx, []queue.JobRef{{MessageID: id, StoreSeq: step.StoreSeq}}, audit)
+	return s.cancelEach(ctx, []queue.JobRef{{MessageID: id, StoreSeq: step.StoreSeq}}, audit)
 }
 
 // describeFinalStep adds a batch's final step to its view. If the queue cannot be read, the step counts as unfinished.

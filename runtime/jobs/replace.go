@@ -169,7 +169,7 @@ func (s Service) compare(ctx context.Context, e *Entry) error {
 // key's later jobs overtake it.
 func (s Service) checkKey(ctx context.Context, job protocol.Job, old queue.JobInfo) error {
 	holdsKey := old.Schedule.Key != "" && (old.Status == queue.StatusStored || old.Status == queue.StatusDeadLettered)
-	if !holdsKey || protocol.KeyOf(job.Headers) != "" {
+	if !holdsKey || old.Schedule.KeyInherited || protocol.KeyOf(job.Headers) != "" {
 		return nil
 	}
 	if strict, err := s.Producer.OrdersKeys(ctx); err != nil || !strict {

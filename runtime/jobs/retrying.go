@@ -168,21 +168,3 @@ func (s Service) redriveEach(ctx context.Context, jobs []endpoint.JobDetails, re
 	}
 	return int(decided.Done), err
 }
-
-// cancelListed is Producer.CancelJobs for the states that only readJobs knows.
-func (s Service) cancelListed(ctx context.Context, q endpoint.JobQuery, audit string) (endpoint.BulkCancellation, error) {
-	if q.Limit <= 0 {
-		q.Limit = MaxPage
-	}
-	page, err := s.readJobs(ctx, q)
-	if err != nil {
-		return endpoint.BulkCancellation{}, err
-	}
-	refs := make([]queue.JobRef, len(page.Jobs))
-	for i, job := range page.Jobs {
-		refs[i] = job.JobRef
-	}
-	done, err := s.Producer.CancelEach(ctx, refs, audit)
-	done.Next = page.Next
-	return done, err
-}

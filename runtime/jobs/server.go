@@ -153,7 +153,7 @@ func (s *Server) CancelJob(ctx context.Context, r *pb.CancelJobRequest) (*pb.Can
 	}
 	done, _, err := service.Cancel(ctx, r.GetReason(), r.GetForce(), r.GetMessageId())
 	return &pb.CancelJobResponse{
-		Cancelled: done.Status == queue.StatusCancelled, HangPolicy: string(done.HangPolicy),
+		Cancelled: done.Status != queue.StatusStored && err == nil, HangPolicy: string(done.HangPolicy),
 	}, err
 }
 

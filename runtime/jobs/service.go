@@ -10,7 +10,6 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
-	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -34,7 +33,7 @@ func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	capabilities, err := s.Producer.Capabilities(ctx)
 	names := capabilities.Names()
 	if capabilities == protocol.AllCapabilities {
-		names = append(names, canUnique, CanNameUnique, CanReplace, canReplaceByID, CanBatch, CanResume, CanFanOut)
+		names = append(names, canUnique, CanNameUnique, CanReplace, canReplaceByID, CanBatch, CanResume, CanFanOut, canRecordParent)
 	}
 	return names, err
 }
@@ -58,7 +57,7 @@ func (s Service) Payload(ctx context.Context, ids ...string) (protocol.Job, queu
 		err = endpoint.ErrNotFound
 	default:
 		s.Log.Info("A job's payload was read", "by", s.Caller.Subject, "messageID", job.MessageID, "sequence", job.StoreSeq)
-		return withoutFinalStepDelay(stored), job.JobRef, nil
+		return stored, job.JobRef, nil
 	}
 	return protocol.Job{}, job.JobRef, err
 }
@@ -93,53 +92,6 @@ func (s Service) Result(ctx context.Context, wait time.Duration, ids ...string) 
 		return nil, noResult(job.JobInfo)
 	}
 	return job.result, omission(job.result)
-}
-
-// Cancel cancels a job, and returns when the request is durable. Cancelling twice is no error.
-// force can restart a worker, so it needs the verb cancel even for the caller's own job.
-func (s Service) Cancel(ctx context.Context, reason string, force bool, ids ...string) (endpoint.Cancellation, queue.JobRef, error) {
-	cancel := s.Producer.Cancel
-	audit := s.Caller.audit(reason)
-	if force {
-		if err := s.Caller.check(ctx, transport.VerbCancel); err != nil {
-			return endpoint.Cancellation{}, queue.JobRef{}, err
-		}
-		cancel = s.Producer.ForceCancel
-		audit = "forced " + audit
-	}
-	job, err := s.find(ctx, transport.VerbCancel, ids)
-	done := endpoint.Cancellation{Status: job.Status}
-	if err == nil && job.Status == queue.StatusStored {
-		if done, err = cancel(ctx, job.JobRef, audit); err == nil {
-			s.logDecision("A job's cancellation was requested", reason, "messageID", job.MessageID, "sequence", job.StoreSeq, "state", done.Status,
-				"force", force)
-		}
-	}
-	if errors.Is(err, endpoint.ErrCannotForce) {
-		err = &Error{CannotForce, err.Error(), job.JobRef}
-	}
-	if err == nil && done.Status != queue.StatusStored && done.Status != queue.StatusCancelled {
-		err = finished(job.JobRef, done.Status)
-	}
-	return done, job.JobRef, err
-}
-
-// CancelMany cancels one page of jobs. A query without a filter is refused as a likely mistake.
-func (s Service) CancelMany(ctx context.Context, q endpoint.JobQuery, reason string) (endpoint.BulkCancellation, error) {
-	if q.State == "" && !Narrowed(q) {
-		return endpoint.BulkCancellation{}, fmt.Errorf(
-			"%w: choose the jobs by state, key, type, time or id prefix; the state %s matches every unfinished job", protocol.ErrInvalid, queue.StatusStored)
-	}
-	cancel := s.Producer.CancelJobs
-	if q.State == jobjson.StateRetrying || q.State == jobjson.StateHeld {
-		cancel = s.cancelListed
-	}
-	done, err := cancel(ctx, q, s.Caller.audit(reason))
-	if err == nil {
-		s.logDecision("Jobs were cancelled", reason, "state", q.State, "key", q.Key, "idPrefix", q.IDPrefix, "type", q.Type,
-			"cancelled", done.Cancelled, "requested", done.Requested)
-	}
-	return done, err
 }
 
 // RunNow ends a job's delay or back-off.

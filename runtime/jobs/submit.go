@@ -34,6 +34,8 @@ type Request struct {
 
 	// ifAbsent, unless nil, refuses a replacement that finds no job.
 	ifAbsent error
+	// stepSchedule is that of a final step, or nil.
+	stepSchedule *protocol.Schedule
 }
 
 // Entry is one job of a submission, and what became of it.
@@ -70,6 +72,7 @@ func (e *Entry) Unfinished() bool { return e.Err == nil && e.State == queue.Stat
 func (e *Entry) member() batches.Job {
 	return batches.Job{
 		MessageID: e.Job.MessageID, Digest: batches.ShortDigest(e.digest), File: e.File,
+		Key: protocol.KeyOf(e.Job.Headers), Priority: protocol.PriorityOf(e.Job.Headers),
 		StoreSeq: e.Stored.StoreSeq, New: e.Stored.Verdict == protocol.StoredNew,
 	}
 }
@@ -133,7 +136,9 @@ func (s Service) store(ctx context.Context, r *Request, entries []*Entry) {
 	submissions := make([]endpoint.Submission, 0, len(entries))
 	for _, e := range entries {
 		if e.Err == nil && e.Plan.Answer == nil {
-			submissions = append(submissions, endpoint.Submission{Job: e.Job, Digest: e.digest, Submitter: r.Owner, Replaces: e.Plan.Replaces})
+			submissions = append(submissions, endpoint.Submission{
+				Job: e.Job, Digest: e.digest, Submitter: r.Owner, Replaces: e.Plan.Replaces, Schedule: r.stepSchedule,
+			})
 		}
 	}
 	var answers []endpoint.Answer

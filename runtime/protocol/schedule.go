@@ -49,8 +49,10 @@ type Schedule struct {
 	// Unique, unless 0, stands for the name of a unique job. The producer computes it, because it
 	// covers the job's owner.
 	Unique KeyHash
-	// Held keeps a job from starting until it is released. No header sets it.
+	// Held keeps a final step from starting until it is rescheduled. No header sets it.
 	Held bool
+	// KeyInherited is set for a final step whose Key is not its own. While Held, it takes no turn in that key's order.
+	KeyInherited bool
 }
 
 // Replacement names an earlier job whose id a submission takes over.

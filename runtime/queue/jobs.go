@@ -11,6 +11,7 @@ import (
 // for any other job. It needs a FeatureQueue.
 type Reschedule struct {
 	JobRef
+	// NotBefore also ends a protocol.Schedule.Held.
 	NotBefore time.Time
 	// Audit, unless empty, adds an AuditRunNow line if the time changes.
 	Audit string

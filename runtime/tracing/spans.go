@@ -103,6 +103,9 @@ func (s Submission) Stored(stored protocol.Stored) {
 		return
 	}
 	s.span.SetAttributes(keySequence.Int64(stored.StoreSeq), keyDuplicate.Bool(stored.Verdict != protocol.StoredNew))
+	if stored.MessageID != "" { // the member of a fan-out is stored under another id than it came with
+		s.span.SetAttributes(semconv.MessagingMessageID(stored.MessageID))
+	}
 	s.span.End()
 }
 

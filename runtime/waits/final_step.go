@@ -4,18 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// A batch's final step is stored as an ordinary job with a long delay, which the producer ends. Its id
-// and that delay identify it.
+// A batch's final step is an ordinary job with a reserved id. It has protocol.Schedule.Held until its release.
 const (
-	// FinalStepPrefix and the id of a batch make the id of its final step.
-	FinalStepPrefix = "|then|"
+	FinalStepPrefix = protocol.FinalStepPrefix
 	// FinalStepHeader tells the handler of a final step the id of its batch.
 	FinalStepHeader = "ce-workpullingafter"
-	// FinalStepDelay is the longest that a job can have.
-	FinalStepDelay = 3650 * 24 * time.Hour
 )
 
 // IsFinalStep reports whether a job's id is that of a final step.
@@ -38,9 +35,4 @@ func HoldCause(member, state string, surplus int64) string {
 			"so an item whose arguments differ between runs may count twice", surplus))
 	}
 	return strings.Join(causes, ", and ")
-}
-
-// ForBatch reports whether a stored job is a final step that has not been released.
-func ForBatch(id string, storedAt, notBefore time.Time) bool {
-	return IsFinalStep(id) && notBefore.Sub(storedAt) > FinalStepDelay/2
 }

@@ -75,6 +75,7 @@ func (i *Intake) lookUp(w http.ResponseWriter, r *http.Request, s jobs.Service) 
 	view.Warning = s.Warning(r.Context(), job.JobDetails.JobDetails)
 	if r.URL.Query().Get("include") == "batch" {
 		view.Batch = s.BatchOf(r.Context(), job.JobRef)
+		view.UnfinishedBatches = s.Producer.Batches().UnfinishedBatches(r.Context(), job.MessageID)
 	}
 	writeJSON(w, http.StatusOK, typeJSON, view)
 	return nil
@@ -219,6 +220,7 @@ func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Servic
 	writeJSON(w, status, typeJSON, jobjson.Cancellation{
 		ID: ref.MessageID, Sequence: ref.StoreSeq, State: done.Status, CancelRequested: pending,
 		HangPolicy: string(done.HangPolicy), HandlerMayStillRun: done.HangPolicy == protocol.HangDisconnect,
+		Batches: done.Batches, ForbiddenBatches: done.Forbidden,
 	})
 	return nil
 }

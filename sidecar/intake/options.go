@@ -23,6 +23,7 @@ var notOptions = map[string]bool{
 	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true, "workpulling-max-log-bytes": true, "workpulling-worker-token": true,
 	protocol.HeaderFailed: true, protocol.HeaderFailureReason: true, "workpulling-limited": true,
 	strings.ToLower(headerAfter): true, strings.ToLower(headerFanOut): true, strings.ToLower(headerScope): true, waits.FinalStepHeader: true,
+	strings.ToLower(headerParent): true,
 }
 
 func hasPrefixFold(text, prefix string) bool {

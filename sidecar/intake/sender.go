@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -24,6 +25,8 @@ const (
 	headerAfter = "Workpulling-After"
 	// headerFanOut marks the members of a fan-out, and says whether a final step follows. With that step, it counts them.
 	headerFanOut = "Workpulling-Fan-Out"
+	// headerParent has the full id of the job that submits a batch.
+	headerParent = "Workpulling-Parent"
 	// headerResume skips the jobs whose success the batch has on record.
 	headerResume = "Workpulling-Resume"
 	// headerCancellations has the batch's count of cancellations when the submitter began.
@@ -78,7 +81,7 @@ func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (from sender, err err
 		return from, err
 	}
 	from.Name = percentDecode(names[0])
-	if err := from.readResumption(r.Header); err != nil {
+	if err := cmp.Or(from.readResumption(r.Header), from.readParent(r.Header)); err != nil {
 		return from, err
 	}
 	return from, service.CheckBatch(r.Context(), from.Name)
@@ -167,6 +170,17 @@ func (from *sender) readResumption(header http.Header) error {
 	}
 	from.Cancellations = &count
 	return nil
+}
+
+func (from *sender) readParent(header http.Header) error {
+	switch values := header.Values(headerParent); len(values) {
+	case 0:
+		return nil
+	case 1:
+		from.Parent = percentDecode(values[0])
+		return protocol.CheckID("the header "+headerParent, from.Parent)
+	}
+	return malformed("the header %s is given more than once", headerParent)
 }
 
 func (from *sender) readFanOut(value string) error {

@@ -4,9 +4,11 @@ package compat
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -43,6 +45,7 @@ const (
 	taskTables    feature = "0.8.0" // and unique names and failure jobs
 
 	recordedStarts feature = "0.9.0" // and attempts in the table of tasks
+	parents        feature = "0.9.0" // and keyed ids of members, and steps with an inherited key
 )
 
 // schedulePeriods has the period of each schedule. The last one is due whenever a sample is opened.
@@ -367,6 +370,11 @@ func (s *scenario) leaveWaitingBatches(r *run) {
 	}
 	if s.has(finalSteps) {
 		f.Ordered = append(f.Ordered, r.post(f, plainJob("step", "final step").with("After", "ordered")).ID)
+	}
+	if s.has(parents) {
+		sum := sha256.Sum256([]byte("row"))
+		id := fmt.Sprintf("member-%x-0", sum[:12])
+		r.post(f, plainJob(id, "row").with("Batch", "of-a-job").with("Fan-Out", "without-step").with("Parent", url.PathEscape(f.Ordered[0])))
 	}
 }
 

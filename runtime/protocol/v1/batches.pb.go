@@ -179,7 +179,9 @@ type FanOutRequest struct {
 	// step_follows says that the last request will have a final step, for which the members' results are kept.
 	StepFollows bool `protobuf:"varint,5,opt,name=step_follows,json=stepFollows,proto3" json:"step_follows,omitempty"`
 	// listed is how many members the earlier requests had, with then. The step is held if the batch has more.
-	Listed        *int64 `protobuf:"varint,6,opt,name=listed,proto3,oneof" json:"listed,omitempty"`
+	Listed *int64 `protobuf:"varint,6,opt,name=listed,proto3,oneof" json:"listed,omitempty"`
+	// parent is the id of the job of this flow that submits the batch, if any. Cancelling it cancels the batch.
+	Parent        string `protobuf:"bytes,7,opt,name=parent,proto3" json:"parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,6 +256,13 @@ func (x *FanOutRequest) GetListed() int64 {
 		return *x.Listed
 	}
 	return 0
+}
+
+func (x *FanOutRequest) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
 }
 
 type FanOutJob struct {
@@ -1096,14 +1105,15 @@ const file_protocol_v1_batches_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\x14\n" +
-	"\x12AddToBatchResponse\"\xe8\x01\n" +
+	"\x12AddToBatchResponse\"\x80\x02\n" +
 	"\rFanOutRequest\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x123\n" +
 	"\amembers\x18\x02 \x03(\v2\x19.workpulling.v1.FanOutJobR\amembers\x12\x12\n" +
 	"\x04last\x18\x03 \x01(\bR\x04last\x12-\n" +
 	"\x04then\x18\x04 \x01(\v2\x19.workpulling.v1.FanOutJobR\x04then\x12!\n" +
 	"\fstep_follows\x18\x05 \x01(\bR\vstepFollows\x12\x1b\n" +
-	"\x06listed\x18\x06 \x01(\x03H\x00R\x06listed\x88\x01\x01B\t\n" +
+	"\x06listed\x18\x06 \x01(\x03H\x00R\x06listed\x88\x01\x01\x12\x16\n" +
+	"\x06parent\x18\a \x01(\tR\x06parentB\t\n" +
 	"\a_listed\"\xc2\x01\n" +
 	"\tFanOutJob\x12\x1d\n" +
 	"\n" +

@@ -262,14 +262,17 @@ func (s *salvage) rebuildEntries() {
 }
 
 // pendingEntry stands in for a lost entry. The options come from the job's headers, so a delay starts
-// again.
+// again. A final step waits for its batch again.
 func (s *salvage) pendingEntry(seq int64, digest queue.Digest, job protocol.Job) *ledger.Entry {
 	e := &ledger.Entry{
 		MessageID: job.MessageID, StoreSeq: seq, Digest: digest, Status: ledger.Stored, Accepted: true, StoredAt: s.modified,
 	}
+	var d ledger.Details
 	if schedule, _ := protocol.ParseSchedule(job.Headers, s.modified); schedule != nil {
-		e.Details = ledger.NewDetails(ledger.Details{Schedule: *schedule})
+		d.Schedule = *schedule
 	}
+	d.Schedule.Held = strings.HasPrefix(job.MessageID, protocol.FinalStepPrefix)
+	e.Details = ledger.NewDetails(d)
 	return e
 }
 

@@ -71,6 +71,23 @@ var schedules = []scenario{
 		f.equal("redriven", f.redrive(refs[2]).Started, false)
 		f.equal("afterwards", started(), []bool{true, false, false})
 	}},
+	{"a hold lasts until a reschedule, and its key stays inherited", func(f *fixture) {
+		held := protocol.Schedule{Held: true, Key: "acme", KeyInherited: true}
+		step := f.storeWith(protocol.FinalStepPrefix+"ann|may", "", held)
+		f.equal("schedule", f.reopen()[0].Schedule, held)
+		f.applyAcrossRestart(queue.Batch{Reschedules: []queue.Reschedule{{JobRef: step, Audit: "by ann"}}})
+		f.equal("schedule", f.reopen()[0].Schedule, protocol.Schedule{Key: "acme", KeyInherited: true})
+		f.auditIs("run-now " + step.MessageID + ": by ann")
+	}},
+	{"the delay of a final step from before format 7 reads as a hold", func(f *fixture) {
+		delayed := protocol.HoldAsDelay(protocol.Schedule{Held: true}, f.in(0))
+		step := f.storeWith(protocol.FinalStepPrefix+"ann|may", "", delayed)
+		f.storeWith("reminder", "", delayed)
+		rows := f.reopen()
+		f.equal("schedules", []protocol.Schedule{rows[0].Schedule, rows[1].Schedule}, []protocol.Schedule{{Held: true}, delayed})
+		f.applyAcrossRestart(queue.Batch{Reschedules: []queue.Reschedule{{JobRef: step, NotBefore: f.in(time.Hour)}}})
+		f.equal("schedule", f.reopen()[0].Schedule, protocol.Schedule{NotBefore: f.in(time.Hour)})
+	}},
 	{"running a job now is audited once", func(f *fixture) {
 		a, done := f.storeWith("a", "", f.everyOption()), f.store("done")[0]
 		f.confirm(done)

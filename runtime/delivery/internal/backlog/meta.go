@@ -48,6 +48,9 @@ func (m *Meta) SetOptions(s *protocol.Schedule) {
 	m.Place = s.Place
 	m.Guards.Name = s.Unique
 	m.Expires = UnixNano(s.Expires)
+	if s.Held {
+		m.hold(s)
+	}
 }
 
 // Tried reports whether a delivery of the job has ended without settling it.
@@ -105,8 +108,6 @@ func MetaOfRow(row queue.Row) Meta {
 	if row.Attempts > 0 || row.Uncounted > 0 {
 		m.Retrying = true
 		m.Wait = waits.Backoff
-	} else if waits.ForBatch(row.MessageID, row.StoredAt, row.Schedule.NotBefore) {
-		m.Wait = waits.Batch
 	}
 	m.SetOptions(&row.Schedule)
 	return m

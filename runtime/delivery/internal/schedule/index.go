@@ -34,6 +34,9 @@ type Job struct {
 	Guards             Guards
 }
 
+// Behind and a place make the Job.Place of a job that is not in the order of its key yet.
+const Behind = 1 << 62
+
 // history sorts the jobs of a class by how their latest try ended.
 type history uint8
 

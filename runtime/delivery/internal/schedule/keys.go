@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // keyID names a key or a lane while it is in the Index. 0 is none.
@@ -221,7 +222,9 @@ func (x *Index) blockingDeadLetter(k *key) int64 {
 		return 0
 	}
 	dead := x.nodes.at(x.nodes.first(byRank, k.deadLetters))
-	if x.nodes.placeOf(dead) >= x.nodes.placeOf(x.nodes.at(x.nodes.first(byRank, k.lane))) {
+	head := x.nodes.at(x.nodes.first(byRank, k.lane))
+	outOfOrder := head.wait == waits.Batch && x.nodes.placeOf(head) > Behind
+	if outOfOrder || x.nodes.placeOf(dead) >= x.nodes.placeOf(head) {
 		return 0
 	}
 	return dead.seq

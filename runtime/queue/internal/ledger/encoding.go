@@ -35,6 +35,7 @@ const (
 	flagHeld
 	flagStarted
 	flagEraseAtEnd
+	flagKeyInherited
 	allLaterFlags = 1<<iota - 1
 )
 
@@ -88,6 +89,9 @@ func appendLaterDetails(b []byte, d *Details) []byte {
 	if d.EraseAtEnd {
 		flags |= flagEraseAtEnd
 	}
+	if d.Schedule.KeyInherited {
+		flags |= flagKeyInherited
+	}
 	if flags == 0 {
 		return b
 	}
@@ -101,6 +105,7 @@ func appendLaterDetails(b []byte, d *Details) []byte {
 func (r *reader) laterDetails(d *Details) {
 	flags := r.Count()
 	d.Schedule.Held = flags&flagHeld != 0
+	d.Schedule.KeyInherited = flags&flagKeyInherited != 0
 	d.Started = flags&flagStarted != 0
 	d.EraseAtEnd = flags&flagEraseAtEnd != 0
 	if flags&flagDeaths != 0 {

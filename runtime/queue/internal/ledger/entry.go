@@ -89,6 +89,7 @@ func (e Entry) Expired(now time.Time, window time.Duration) bool {
 // Row is the entry as Load reports it.
 func (e Entry) Row() queue.Row {
 	d := e.Details.Value()
+	d.Schedule = protocol.DelayAsHold(d.Schedule, e.MessageID, e.StoredAt)
 	return queue.Row{
 		JobRef: e.JobRef, Type: d.Type, PayloadBytes: e.PayloadBytes, Accepted: e.Accepted,
 		Attempts: e.Attempts, Uncounted: e.Uncounted, StoredAt: e.StoredAt,
@@ -211,13 +212,15 @@ func (e *Entry) markDeadLetter(r queue.DeadLetterRequest, now time.Time) bool {
 	return true
 }
 
-// reschedule sets the earliest start of a stored entry, and reports whether that changed it.
+// reschedule sets the earliest start of a stored entry and ends its hold. It reports whether that changed it.
 func (e *Entry) reschedule(notBefore time.Time) bool {
 	d := e.Details.Value()
-	if e.Status != Stored || d.Schedule.NotBefore.Equal(notBefore) {
+	unchanged := d.Schedule.NotBefore.Equal(notBefore) && !d.Schedule.Held
+	if e.Status != Stored || unchanged {
 		return false
 	}
 	d.Schedule.NotBefore = notBefore
+	d.Schedule.Held = false
 	e.Details = NewDetails(d)
 	return true
 }

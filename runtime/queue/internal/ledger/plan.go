@@ -164,6 +164,7 @@ func Redrive(view View, ref queue.JobRef) (Change, error) {
 		e.Status, e.Attempts, e.Uncounted, e.Reason, e.Since = Stored, 0, 0, "", time.Time{}
 		d := e.Details.Value()
 		d.Schedule.NotBefore, d.Schedule.Expires = time.Time{}, time.Time{}
+		d.Schedule.Held = false
 		e.Details = e.Details.replace(d)
 		return true
 	})

@@ -113,7 +113,9 @@ func TestPromises(t *testing.T) {
 		},
 		"a cancellation": func(f *flow) {
 			f.until(25)
-			_, err := f.producer.CancelJobs(f.Context(), endpoint.JobQuery{}, "")
+			page, err := f.producer.JobsToCancel(f.Context(), endpoint.JobQuery{})
+			f.must(err)
+			_, err = f.producer.Cancel(f.Context(), page.Jobs[0].JobRef, "")
 			f.must(err)
 			f.until(35)
 			f.shows("cancelled", "")
