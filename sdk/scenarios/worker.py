@@ -179,6 +179,10 @@ def serve_tasks(is_async: bool) -> None:
         return batch.id
 
     @app.task
+    def postpone() -> str:
+        return square.options(delay=3600).batch([1, 2], then=total.prepare("postponed")).id
+
+    @app.task
     def paginate(step: bool, named: bool) -> str:
         job = current_job()
         n = job.checkpoint or 2

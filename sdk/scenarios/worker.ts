@@ -138,6 +138,10 @@ async function serveTasks(): Promise<void> {
     if (currentJob()?.attempt === 1) throw new Error("after submitting");
     return batch.id;
   });
+  app.task("postpone", async () => {
+    const then = total.prepare({ label: "postponed" });
+    return (await square.batch([{ n: 1 }, { n: 2 }], { then, delay: 3600 })).id;
+  });
   app.task("paginate", async ({ step, named }: { step: boolean; named: boolean }) => {
     const job = currentJob();
     const n = Number(job?.checkpoint ?? 2);

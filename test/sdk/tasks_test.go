@@ -96,6 +96,7 @@ func TestTasks(t *testing.T) {
 			session.Tasks()
 			session.FanOut()
 			session.HeldSteps()
+			session.CancelledParent()
 			session.FanOutInPages()
 			session.FanOutAtAFullBacklog()
 		})

@@ -156,6 +156,32 @@ def test_a_batch_is_cancelled_with_its_final_step():
             square.batch([1], resume=batch.id)
 
 
+@app.task
+def nest(depth: int) -> None:
+    if depth:
+        nest.options(key="acme").batch([depth - 1], then=total.prepare())
+    else:
+        square.submit(3)
+
+
+def test_cancelling_a_job_that_has_succeeded_cancels_its_batches_and_theirs():
+    with capture(app) as jobs:
+        parent = nest.submit(2)
+        for index in (0, 1, 3):
+            jobs.submitted[index].run()
+        assert (parent.cancel(), parent.cancel()) == (True, False)
+        assert [job.type for job in app.client.jobs(state="cancelled", key="acme")] == ["total", "total"]
+        assert [outcome.result for outcome in jobs.run()] == [9]
+        assert hashlib.sha256(b'{"depth":1}').hexdigest()[:16] not in jobs.submitted[1].id
+
+
+def test_a_cancelled_job_makes_no_batch():
+    with capture(app) as jobs:
+        nest.submit(1).cancel()
+        assert "was cancelled" in str(jobs.submitted[0].run().error)
+        assert len(jobs.submitted) == 1
+
+
 def test_a_member_that_the_last_call_has_not_repeated_holds_the_final_step():
     with capture(app) as jobs:
         earlier = square.batch([1, 2])
@@ -181,7 +207,8 @@ def test_a_replaced_member_releases_the_final_step(eager):
 
 @pytest.fixture
 def in_job():
-    headers = {"ce-workpullingmessageid": "ana%7C1", "ce-workpullingsequence": "7", "x-workpulling-flow": "shop"}
+    """Runs the test in a job of another flow than the batch's, which therefore asks for no capabilities."""
+    headers = {"ce-workpullingmessageid": "ana%7C1", "ce-workpullingsequence": "7", "x-workpulling-flow": "upload"}
     outer = _job.running.set(Job(headers))
     yield
     _job.running.reset(outer)
@@ -354,6 +381,14 @@ def test_neither_slow_progress_nor_a_slow_iterable_is_a_stall(clock, in_job):
     with intake(*map(ok, answers)) as server:
         assert square_at(server).batch(numbers()).id == "b"
     assert [request["workpulling-fan-out"] for request in server.requests] == ["without-step"] * 6 + [None]
+
+
+@pytest.mark.parametrize(("capabilities", "named"), [(["fan-out"], None), (["fan-out", "parent"], "ana%7C1")])
+def test_a_job_names_itself_only_to_a_producer_that_knows_parents(in_job, capabilities, named):
+    current_job().flow = "shop"
+    with intake(ok({"capabilities": capabilities}), ok([STORED]), ok({"id": "|then|ana|b"})) as server:
+        square_at(server).batch([1], then=total.prepare())
+    assert [request["workpulling-parent"] for request in server.requests] == [None, named, named]
 
 
 def test_the_timeout_includes_the_iterable(clock):

@@ -8,6 +8,7 @@ import {
   CHUNK_JOBS,
   type Entry,
   type JobFormat,
+  PARENT_HEADER,
   type Payloads,
   UNKNOWN,
 } from "./bulk.js";
@@ -189,7 +190,11 @@ function reserveName(job: Job, name: string, type: string): () => void {
   return () => names.delete(name);
 }
 
-/** Returns a source of ids that do not depend on the order of the payloads, which a repeated query may change. */
+/**
+ * Returns a source of ids that do not depend on the order of the payloads, which a repeated query may change.
+ *
+ * The producer recognises their form, and hides the digest.
+ */
 function memberIds(batch: string): (content: Content) => string {
   const counts = new Map<string, number>();
   return ({ body }) => {
@@ -235,6 +240,8 @@ class FanOut {
       throw this.#explained(error);
     };
     try {
+      this.#noteProgress();
+      await submitter.nameParent(currentJob(), (request) => this.#request(request)).catch(explain);
       while (!submitter.exhausted) {
         this.#signal?.throwIfAborted();
         await submitter.take(CHUNK_JOBS);
@@ -269,8 +276,10 @@ class FanOut {
 
   #stepRequest({ type, body, contentType, options }: FinalStep): Request {
     const batch = encodeURIComponent(this.name);
+    const parent = this.#submitter.headers[PARENT_HEADER];
     const headers = {
       ...addTrace(optionHeaders(options)),
+      ...(parent && { [PARENT_HEADER]: parent }),
       "content-type": contentType,
       "idempotency-key": batch,
       "workpulling-type": encodeURIComponent(type),

@@ -4,6 +4,7 @@ import { type Content, encodeEvent } from "./codec.js";
 import type { Request, Response } from "./connection.js";
 import * as errors from "./errors.js";
 import { type Flow, type JobOptions, jsonOf, now, optionHeaders, sleep } from "./flow.js";
+import type { Job } from "./job.js";
 import { addTrace } from "./libraries.js";
 
 /** How payloads become jobs. */
@@ -37,6 +38,7 @@ interface Listener {
 
 /** The outcome of an entry that has none yet. */
 export const UNKNOWN = Symbol("unknown");
+export const PARENT_HEADER = "workpulling-parent";
 export const CHUNK_JOBS = 500;
 const CHUNK_BYTES = 1 << 20;
 export const CHUNK_SECONDS = 0.05; // a slow source of payloads does not hold back those that it has given
@@ -96,6 +98,16 @@ export class BulkSubmitter {
 
   get awaitsPayload(): boolean {
     return this.#pending !== undefined;
+  }
+
+  /** Names the job that submits the batch, so that cancelling that job cancels the batch. */
+  async nameParent(job: Job | undefined, exchange: (request: Request) => Promise<Response>): Promise<void> {
+    if (job?.flow !== this.#flow.name) return;
+    // A producer of release 0.8 would refuse the header.
+    const { capabilities } = jsonOf(await exchange({ method: "GET", path: "capabilities" })) as {
+      capabilities: string[];
+    };
+    if (capabilities.includes("parent")) this.headers[PARENT_HEADER] = encodeURIComponent(job.id);
   }
 
   closeSource(): void {

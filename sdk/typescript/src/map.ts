@@ -13,6 +13,7 @@ import {
 } from "./bulk.js";
 import { decodeJobResult } from "./codec.js";
 import type { Request } from "./connection.js";
+import { currentJob } from "./context.js";
 import * as errors from "./errors.js";
 import {
   type CallOptions,
@@ -77,6 +78,7 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
   readonly #options: MapOptions;
   readonly #window: number;
   readonly #submitter: BulkSubmitter;
+  readonly #parent = currentJob();
   readonly #warnings: WarningLog;
   readonly #unreadTimer?: NodeJS.Timeout;
   readonly #outcomes = this.#generate();
@@ -172,7 +174,8 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
 
   /** Decides whether the batch is resumed, and notes its cancellations. */
   async #begin(): Promise<void> {
-    const { batch: name, resume = false, replace } = this.#options;
+    const { batch: name, resume = false, replace, signal } = this.#options;
+    await this.#submitter.nameParent(this.#parent, (request) => this.#flow.send(request, { signal }));
     const request = { method: "GET", path: `batches/${this.#name}?own=true` };
     const batch = name === undefined ? undefined : ((await this.#find(request)) as Batch | undefined);
     this.#resumes = resume || batch?.resumable === true;

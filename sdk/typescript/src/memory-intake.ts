@@ -1,6 +1,8 @@
 // Answers a client's requests from memory, in place of one flow's intake. It runs no job, and has no timers.
 
+import { createHmac, randomBytes } from "node:crypto";
 import { FINAL_STEP_PREFIX } from "./batch.js";
+import { PARENT_HEADER } from "./bulk.js";
 import { type Content, decodeResult, encode } from "./codec.js";
 import type { Request, Response } from "./connection.js";
 import { APP_OWNER, appId } from "./flow.js";
@@ -30,6 +32,8 @@ export interface StoredJob extends Submission {
   isRedriven?: boolean;
   /** Is set while a handler has the job. */
   cancelAttempt?: () => void;
+  /** A client has cancelled the job, although a handler may still have it. */
+  isCancelled?: boolean;
   /** The id of the batch whose member the job is. */
   batch?: string;
   /** The members of the batch, if the job is its final step. */
@@ -39,6 +43,8 @@ export interface StoredJob extends Submission {
 interface Batch {
   ids: string[];
   closed: boolean;
+  /** The id of the job that has submitted the batch. */
+  parent?: string;
 }
 
 interface Receipt {
@@ -148,6 +154,7 @@ function itemOf({ status, result }: StoredJob): Page["items"][number] {
 export class MemoryIntake {
   readonly #jobs = new Map<string, StoredJob>();
   readonly #batches = new Map<string, Batch>();
+  readonly #idKey = randomBytes(16);
 
   /** finish is called for a job that a client waits for. It must end the job, or throw. */
   constructor(
@@ -161,6 +168,7 @@ export class MemoryIntake {
     const query = new URLSearchParams(search);
     this.#releaseFinalSteps();
     if (resource === "status") return json({ counts: this.#counts(query) });
+    if (resource === "capabilities") return json({ capabilities: ["parent"] });
     if (resource === "counts") return json(this.#counts(query));
     if (resource === "retries") return retryEach(this.#matching(query), query.get("state") ?? "");
     if (name === undefined) return request.method === "POST" ? this.#submit(request) : this.#list(query);
@@ -170,8 +178,8 @@ export class MemoryIntake {
     if (!job) return problem(404, "not-found", `the job ${name} was not submitted in this capture`);
     if (request.method === "DELETE") {
       const { state } = job.status;
-      if (state !== "stored" && state !== "cancelled") return problem(409, "already-finished", `the job is ${state}`);
-      cancel(job);
+      const wasLeft = this.#cancelWithBatches(job);
+      if (!wasLeft && state !== "cancelled") return problem(409, "already-finished", `the job is ${state}`);
     }
     if (action === "retry") return retry(job);
     if (query.has("wait") && job.status.state === "stored") await this.finish(job);
@@ -190,10 +198,38 @@ export class MemoryIntake {
     if (id.startsWith(FAILURE_PREFIX)) return undefined;
     const headers = {
       ...failureHeaders({ id, reason: status.reason ?? "" }),
-      "workpulling-key": failed.headers["workpulling-key"],
+      "workpulling-key": status.key && encodeURIComponent(status.key),
     };
     const options = { key: status.key };
     return this.#add({ id: `${FAILURE_PREFIX}${++sequences}`, type, body, contentType, headers, options }).id;
+  }
+
+  /** Returns whether the job, or a job that descends from it, was left to cancel. */
+  #cancelWithBatches(job: StoredJob): boolean {
+    let wasLeft = job.status.state === "stored";
+    job.isCancelled ||= wasLeft;
+    cancel(job);
+    for (const [name, { parent, ids }] of this.#batches) {
+      if (parent !== job.id) continue;
+      for (const child of this.#jobsOf([FINAL_STEP_PREFIX + name, ...ids])) {
+        wasLeft = this.#cancelWithBatches(child) || wasLeft;
+      }
+    }
+    return wasLeft;
+  }
+
+  /** Hides the digest in the id of a fan-out's member, as a producer does. */
+  #withMemberId(submission: Submission): Submission {
+    const { id, headers } = submission;
+    if (!headers["workpulling-fan-out"]) return submission;
+    const hidden = createHmac("sha256", this.#idKey).update(id).digest("hex").slice(0, 24);
+    return { ...submission, id: id.replace(/[0-9a-f]{24}-\d+$/, hidden) };
+  }
+
+  /** Returns the key that all members of a batch have. */
+  #sharedKey(batch: string): string | undefined {
+    const [key, ...others] = new Set(this.#jobsOf(this.#createBatch(batch).ids).map((job) => job.status.key));
+    return others.length === 0 ? key : undefined;
   }
 
   #unfinishedNamesakes(name?: string): StoredJob[] {
@@ -208,7 +244,7 @@ export class MemoryIntake {
     }
     if (key === undefined) {
       const events = JSON.parse(body.toString()) as CloudEvent[];
-      return json(events.map((event) => this.#store({ ...submissionOf(event), headers, options })));
+      return json(events.map((event) => this.#store(this.#withMemberId({ ...submissionOf(event), headers, options }))));
     }
     const after = batchIn(headers["workpulling-after"]);
     if (after) this.#createBatch(after).closed = true;
@@ -259,6 +295,13 @@ export class MemoryIntake {
     const batch = batchIn(headers["workpulling-batch"]);
     const isMember = batch !== undefined && earlier?.batch === batch;
     if (isMember && headers["workpulling-fan-out"]) return { id, status: 200, new: false, state: earlier.status.state };
+    const parent = decoded(headers[PARENT_HEADER]);
+    const ofParent = batch ?? batchIn(headers["workpulling-after"]);
+    if (parent && ofParent) {
+      const detail = `the job ${parent} was cancelled`;
+      if (this.#jobs.get(parent)?.isCancelled) return { id, status: 409, problem: { type: "batch-cancelled", detail } };
+      this.#createBatch(ofParent).parent = parent;
+    }
     if (batch && !isMember && this.#jobs.has(FINAL_STEP_PREFIX + batch)) {
       const detail = `the batch ${batch} already has its final step`;
       return { id, status: 409, problem: { type: "batch-sealed", detail } };
@@ -290,8 +333,8 @@ export class MemoryIntake {
   #add(submission: Submission, batch?: string): StoredJob {
     const { id, headers } = submission;
     const type = submission.type === DEFAULT_TYPE ? undefined : submission.type;
-    const key = decoded(headers["workpulling-key"]);
     const after = batchIn(headers["workpulling-after"]);
+    const key = decoded(headers["workpulling-key"]) ?? (after && this.#sharedKey(after));
     const phase = after || hasStart(submission) ? "scheduled" : "runnable";
     const status = {
       id,
@@ -336,7 +379,9 @@ export class MemoryIntake {
     if (action === "results") {
       return json({ items: jobs.map(itemOf), next: end < ids.length ? end : undefined, total: ids.length });
     }
-    if (action === "cancel") [...this.#jobsOf([FINAL_STEP_PREFIX + name]), ...jobs].forEach(cancel);
+    if (action === "cancel") {
+      for (const job of [...this.#jobsOf([FINAL_STEP_PREFIX + name]), ...jobs]) this.#cancelWithBatches(job);
+    }
     if (action === "close") batch.closed = true;
     const count = (state: JobStatus["state"]): number => jobs.filter((job) => job.status.state === state).length;
     const counts = {

@@ -271,7 +271,8 @@ class RecordedJob implements CapturedJob {
     }
     const cancelled = status.state === "cancelled";
     const checkpoint = this.outcome?.checkpoint;
-    const options = { id, type, flow: this.flow, key: status.key, attempt: this.#nextAttempt, checkpoint, cancelled };
+    const key = stored.members && !stored.headers["workpulling-key"] ? undefined : status.key; // not an inherited one
+    const options = { id, type, flow: this.flow, key, attempt: this.#nextAttempt, checkpoint, cancelled };
     const headers = Object.entries(stored.headers).filter(([name]) => DELIVERED_HEADERS.includes(name));
     headers.push(["ce-workpullingsequence", String(status.sequence)]);
     if (this.outcome) headers.push(["ce-workpullingredelivered", "true"]);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { test, type TestContext } from "node:test";
 import { App, currentJob, Delay, Reject, type Task, Unavailable } from "../src/index.js";
 import { capture, runJob } from "../src/testing.js";
@@ -235,10 +236,10 @@ async function slowIntake(t: TestContext, answers: Answer[]) {
   return { url, requests, pass: (seconds: number) => (passed += seconds) };
 }
 
-/** Returns the error of a call, which runs in a job or outside. */
+/** Returns the error of a call, which runs outside a job, or in one of another flow, which asks for no capabilities. */
 async function errorOf(inJob: boolean, call: () => Promise<unknown>): Promise<unknown> {
   if (!inJob) return call().catch((error: unknown) => error);
-  return (await runJob(new App("f").task("parent", call), undefined)).error;
+  return (await runJob(new App("upload").task("parent", call), undefined)).error;
 }
 
 for (const [part, before, refusal] of [
@@ -411,3 +412,36 @@ test("a captured batch is cancelled with its final step", async () => {
   assert.equal(await square.job(jobs.submitted[0]?.id ?? "").retry(), false);
   await assert.rejects(square.batch([1], { resume: batch.id }), /name of a batch/);
 });
+
+test("cancelling a captured job that has succeeded cancels its batches and theirs", async () => {
+  const { app, square, total } = album();
+  const nest: Task<number, void> = app.task("nest", async (depth: number) => {
+    await (depth ? nest.batch([depth - 1], { key: "acme", then: total.prepare("x") }) : square.submit(3));
+  });
+  using jobs = capture(app);
+  const parent = await nest.submit(2);
+  for (const index of [0, 1, 3]) await jobs.submitted[index]?.run();
+  assert.deepEqual([await parent.cancel(), await parent.cancel()], [true, false]);
+  const cancelled = await Array.fromAsync(app.client.jobs({ state: "cancelled", key: "acme" }));
+  assert.deepEqual(
+    cancelled.map((job) => job.type),
+    ["total", "total"],
+  );
+  assert.equal((await jobs.run()).length, 1);
+  assert.doesNotMatch(jobs.submitted[1]?.id ?? "", new RegExp(hash("sha256", "1").slice(0, 16)));
+});
+
+for (const capabilities of [["fan-out"], ["fan-out", "parent"]]) {
+  test(`a job names itself only to a producer that knows parents: ${capabilities.join()}`, async (t) => {
+    const known: Answer = [200, {}, JSON.stringify({ capabilities })];
+    const { url, requests } = await intake(t, [known, receipts(201), [201, {}, '{"id": "|then|web|b"}']]);
+    const { app, square, total } = album(url);
+    const parent = app.task("parent", () => square.batch([1], { then: total.prepare("x") }).then(nameOf));
+    assert.equal((await runJob(parent, undefined, { id: "a|b" })).state, "confirmed");
+    const named = capabilities.includes("parent") ? "a%7Cb" : undefined;
+    assert.deepEqual(
+      requests.map((request) => request["workpulling-parent"]),
+      [undefined, named, named],
+    );
+  });
+}

@@ -65,7 +65,7 @@ func (s Session) FanOut() {
 func (s Session) HeldSteps() {
 	const flow = fanOutFlow
 	member := func(key string) any {
-		jobs := s.call(flow, "jobs", "", object{"key": key})
+		jobs := s.call(flow, "jobs", "", object{"key": key, "type": "square"})
 		s.ExpectWithOffset(1, jobs).To(HaveLen(1))
 		return jobs.([]any)[0].(object)["id"]
 	}
@@ -82,6 +82,7 @@ func (s Session) HeldSteps() {
 	}{{failed, "failed", "JobFailed"}, {cancelled, "cancelled", "JobCancelled"}} {
 		step, id := s.finalStep(held.batch), member(held.state)
 		s.expectCounts(held.batch, object{"total": 1, held.state: 1})
+		s.Expect(s.call(flow, "status", step)).To(has(object{"key": held.state}))
 		s.Expect(s.call(flow, "wait", step, object{"timeout": 0.5})).To(isError("NotFinished", "scheduled"))
 		s.Expect(s.call(flow, "results", held.batch)).To(ConsistOf(isError(held.kind, "")))
 
@@ -98,6 +99,17 @@ func (s Session) HeldSteps() {
 	s.Expect(s.call(flow, "cancel", s.finalStep(changed))).To(BeTrue())
 
 	s.Expect(correct("|web|unknown")).To(isError("NotFound", "is a full id"))
+}
+
+// CancelledParent checks that a job that has succeeded can still be cancelled with its fan-out.
+func (s Session) CancelledParent() {
+	const flow = fanOutFlow
+	parent := s.submit(flow, object{}, object{"type": "postpone"})
+	batch := s.call(flow, "result", parent)
+	s.Expect(s.call(flow, "cancel", parent)).To(BeTrue())
+	s.expectCounts(batch, object{"total": 2, "cancelled": 2})
+	s.Expect(s.call(flow, "status", s.finalStep(batch))).To(has(object{"state": "cancelled"}))
+	s.Expect(s.call(flow, "cancel", parent)).To(BeFalse())
 }
 
 // FanOutInPages checks a job that fans out the member 2, delays itself, and then fans out the member 3.

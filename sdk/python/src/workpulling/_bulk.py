@@ -12,7 +12,7 @@ from . import _codec
 from ._connection import Steps
 from ._errors import RETRIED_STATUSES, InvalidRequest, WorkpullingError, error_of
 from ._http import Request, Response
-from ._job import DEFAULT_TYPE
+from ._job import DEFAULT_TYPE, calling_job
 from ._operations import Flow, JobOptions, checked_text, option_headers
 from ._task_codec import TaskCodec
 from ._tracing import trace_headers
@@ -59,6 +59,7 @@ class BulkSubmission(abc.ABC):
         self._options: dict[str, object] = dict(options)
         self._headers = option_headers(options) | trace_headers()
         self._headers |= {"Content-Type": "application/cloudevents-batch+json", "Workpulling-Batch": self._name}
+        self._parent_header: dict[str, str] = {}
 
         self._entries: collections.deque[Entry] = collections.deque()  # taken and not yet handled, in order
         self._unsent: list[Entry] = []
@@ -78,6 +79,17 @@ class BulkSubmission(abc.ABC):
 
     def _request(self, request: Request) -> Steps[Response]:
         return self._flow.send(request)
+
+    def _name_parent(self) -> Steps[None]:
+        """Names the job that submits the batch, so that cancelling that job cancels the batch."""
+        job = calling_job()
+        if job is None or job.flow != self._flow.name:
+            return
+        # A producer of release 0.8 would refuse the header.
+        capabilities = (yield from self._request(Request("GET", "capabilities"))).json()["capabilities"]
+        if "parent" in capabilities:
+            self._parent_header = {"Workpulling-Parent": quote(job.id, safe="")}
+            self._headers |= self._parent_header
 
     def _take(self, count: int) -> None:
         size, until = 0, time.monotonic() + _CHUNK_SECONDS

@@ -136,6 +136,9 @@ class _FanOut(BulkSubmission):
 
     def store(self) -> Steps[str]:
         """Returns the batch's id. No final step follows an error about a member."""
+        self._note_progress()
+        with self._explaining_errors():
+            yield from self._name_parent()
         while not self._exhausted:
             self._take(CHUNK_JOBS)
             self._note_progress()  # the iterable's time is not the flow's
@@ -159,7 +162,7 @@ class _FanOut(BulkSubmission):
         self._entries.clear()
 
     def _step_request(self, step: PreparedJob) -> Request:
-        headers = option_headers(step._options) | trace_headers()
+        headers = option_headers(step._options) | trace_headers() | self._parent_header
         headers |= {
             "Content-Type": JSON,
             "Idempotency-Key": self._name,
@@ -211,7 +214,10 @@ class _FanOut(BulkSubmission):
                 raise entry.outcome
 
     def _event_id(self, number: int, body: bytes) -> str:
-        """Ignores the position, because another attempt can list the members in another order."""
+        """Ignores the position, because another attempt can list the members in another order.
+
+        The producer recognises this form, and hides the digest.
+        """
         digest = hashlib.sha256(body).hexdigest()[:24]
         earlier = self._seen[digest]
         self._seen[digest] += 1

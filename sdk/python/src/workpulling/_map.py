@@ -117,6 +117,7 @@ class BatchRun(BulkSubmission):
 
     def _begin(self) -> Steps[None]:
         """Decides whether the batch is resumed, and notes its cancellations."""
+        yield from self._name_parent()
         batch: dict[str, Any] = {}
         if self._named:
             with contextlib.suppress(NotFound):

@@ -4,6 +4,7 @@ import base64
 import collections
 import dataclasses
 import functools
+import hmac
 import itertools
 import json
 import threading
@@ -44,6 +45,8 @@ class StoredJob:
     sequence: int = dataclasses.field(default_factory=_sequences.__next__)
     members: Mapping[str, "StoredJob"] = dataclasses.field(default_factory=dict)
     """The jobs of the batch whose final step this job is."""
+    inherited_key: object = None
+    """The key that all those members have."""
     starts_later: bool = False
     is_retried: bool = False
     """A client has asked for the next attempt."""
@@ -64,6 +67,10 @@ class StoredJob:
         """The number of members that the submitter of this final step has not sent."""
         _, _, listed = self.headers.get("Workpulling-Fan-Out", "").partition("members=")
         return len(self.members) - int(listed) if listed else 0
+
+    @property
+    def key(self) -> object:
+        return self.options.get("key") or self.inherited_key
 
     @property
     def waits(self) -> bool:
@@ -94,7 +101,7 @@ class StoredJob:
         if self.answer and self.answer.error:
             status["error" if self.state == "confirmed" else "reason"] = summary(self.answer.error)
         worker = "test" if self.running else None
-        return status | {"sequence": self.sequence, "key": self.options.get("key"), "worker": worker}
+        return status | {"sequence": self.sequence, "key": self.key, "worker": worker}
 
 
 def canonical(value: object) -> Hashable:
@@ -116,6 +123,8 @@ class MemoryIntake:
         self._jobs: dict[str, StoredJob] = {}
         self._batches: dict[str, dict[str, StoredJob]] = collections.defaultdict(dict)
         self._closed: set[str] = set()
+        self._parents: dict[str, str] = {}  # by the ids of their batches
+        self._id_key = uuid.uuid4().bytes
 
     def awaited(self, request: Request) -> StoredJob | None:
         """Returns the job whose end the request waits for."""
@@ -134,7 +143,8 @@ class MemoryIntake:
                 case "GET", "jobs", id, "result" if id in self._jobs:
                     return _result(self._jobs[id])
                 case "DELETE", "jobs", id if id in self._jobs:
-                    return _cancel(self._jobs[id])
+                    answer = _cancel(self._jobs[id])
+                    return _ok({}) if self._cancel_batches_of(id) else answer
                 case "POST", "jobs", id, "retry" if id in self._jobs:
                     return _retry(self._jobs[id])
                 case "POST", "retries":
@@ -145,11 +155,10 @@ class MemoryIntake:
                 case "GET", "batches", name if name in self._batches:
                     return self._batch(name)
                 case "POST", "batches", name, "cancel" if name in self._batches:
-                    if final_step := self._jobs.get(FINAL_STEP_PREFIX + name):
-                        _cancel(final_step)
-                    for job in self._batches[name].values():
-                        _cancel(job)
+                    self._cancel_batch(name)
                     return _ok({})
+                case "GET", "capabilities":
+                    return _ok({"capabilities": ["parent"]})
                 case "GET", "batches", name, "results" if name in self._batches:
                     return _results(list(self._batches[name].values()), int(query["after"]), int(query["limit"]))
                 case "GET", "status":
@@ -167,7 +176,7 @@ class MemoryIntake:
         """Returns None if the dead letter is a failure job itself."""
         if failed.id.startswith(_FAILURE_PREFIX):
             return None
-        options = {name: value for name, value in failed.options.items() if name == "key"}
+        options = {"key": failed.key} if failed.key else {}
         reason = quote(failed.status()["reason"], errors="backslashreplace")
         headers = {"ce-workpullingfailed": quote(failed.id), "ce-workpullingreason": reason}
         id = f"{_FAILURE_PREFIX}{next(_sequences)}"
@@ -195,6 +204,25 @@ class MemoryIntake:
         if (name := job.unique_name) is None:
             return []
         return [other for other in self._jobs.values() if other.state == "stored" and other.unique_name == name]
+
+    def _cancel_batches_of(self, parent: str) -> bool:
+        """Returns whether a job was left to cancel."""
+        batches = [batch for batch, other in self._parents.items() if other == parent]
+        return sum(self._cancel_batch(batch) for batch in batches) > 0
+
+    def _cancel_batch(self, batch: str) -> bool:
+        """Also cancels the batches of its jobs, and returns whether a job was left to cancel."""
+        step = self._jobs.get(FINAL_STEP_PREFIX + batch)
+        cancelled = False
+        for job in [*([step] if step else []), *self._batches.get(batch, {}).values()]:
+            cancelled |= job.state == "stored"
+            _cancel(job)
+            cancelled |= self._cancel_batches_of(job.id)
+        return cancelled
+
+    def _member_id(self, id: str) -> str:
+        """Hides the digest in the id of a fan-out's member, as a producer does."""
+        return f"{id.rsplit('-', 2)[0]}-{hmac.digest(self._id_key, id.encode(), 'sha256').hex()[:24]}"
 
     def _close(self, name: str) -> None:
         self._batches.setdefault(name, {})
@@ -234,6 +262,7 @@ class MemoryIntake:
         answers = []
         for event in json.loads(request.body):
             id = f"{event['source']}|{event['id']}"
+            id = self._member_id(id) if "Workpulling-Fan-Out" in headers else id
             answer = store_event(id, event)
             refusal = {"id": id, "status": answer.status_code, "problem": answer.json()}
             answers.append(answer.json() if answer.is_success else refusal)
@@ -256,12 +285,18 @@ class MemoryIntake:
         member = self._batches.get(batch, {}).get(job.id)
         if member and "Workpulling-Fan-Out" in job.headers:
             return _repeat(member)
+        if parent_id := unquote(job.headers.get("Workpulling-Parent", "")):
+            if (parent := self._jobs.get(parent_id)) and parent.state == "cancelled":
+                return _problem(409, "batch-cancelled", f"the job {parent_id} was cancelled")
+            self._parents[batch or job.followed_batch] = parent_id
         if not member and FINAL_STEP_PREFIX + batch in self._jobs:
             return _problem(409, "batch-sealed", f"the batch {batch} already has its final step")
         if followed := job.followed_batch:
             self._close(followed)
             job.id = FINAL_STEP_PREFIX + followed
             job.members = self._batches[followed]
+            keys = {other.key for other in job.members.values()}
+            job.inherited_key = keys.pop() if len(keys) == 1 else None
         if earlier := self._jobs.get(job.id):
             if not job.options.get("replace") or earlier.running or earlier.state == "confirmed":
                 if (earlier.type, earlier.body) != (job.type, job.body):
