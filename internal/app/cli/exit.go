@@ -26,7 +26,7 @@ const exitCodesHelp = `Exit codes:
   0    success
   1    any other failure, or a question that was answered with no
   2    wrong arguments or flags, or --yes is needed
-  3    jobs failed: dead letters are left after a run, or a job whose result was waited for did not succeed
+  3    jobs failed: a run has left a problem such as a dead letter or a held final step, or a job whose result was waited for did not succeed
   4    a salvage lost data
   5    a right is missing
   6    the flow, job or result does not exist
@@ -60,7 +60,7 @@ func exitCode(err error) int {
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, standalone.ErrDeadLetters), errors.Is(err, errJobsFailed):
+	case errors.Is(err, standalone.ErrProblemsLeft), errors.Is(err, errJobsFailed):
 		return exitDeadLetters
 	case errors.Is(err, errDataLost):
 		return exitDataLost

@@ -38,7 +38,7 @@ const runExample = `  # The flow and the pool of one directory, with two workers
   # A pool whose manifest names only an image
   workpulling run -f flow.yaml -f pool.yaml --command documents='python3 app.py'
 
-  # In CI: end when every job is confirmed and none has come for ten seconds; exit code 3 if dead letters are left
+  # In CI: end when every job is confirmed and none has come for ten seconds; exit code 3 if a problem is left
   workpulling run -f flows/ --exit-when-empty=10s -o json
 
   # A queue in PostgreSQL; the connection string is read from a variable

@@ -144,8 +144,9 @@ type SourceStatus struct {
 	SkippedRepeats  uint64 `json:"skippedRepeats,omitempty"`
 
 	// stopped says that the source reads no more without a person, once the flow's jobs are done.
-	stopped bool
-	warning flowstate.Problem
+	stopped  bool
+	warning  flowstate.Problem
+	setAside flowstate.Problem
 }
 
 func (r *run) sourceStatuses(flow string) (statuses []SourceStatus) {
@@ -163,8 +164,9 @@ func sourceStatusOf(flow string, s *protocolv1.SourceStatus, suspended bool) Sou
 	return SourceStatus{
 		Name: s.GetName(), Reason: s.GetReason(), Message: s.GetMessage(), Depth: s.Depth,
 		SetAside: s.GetSetAside(), SetAsideMessage: s.GetSetAsideMessage(), SkippedRepeats: s.GetSkippedRepeats(),
-		stopped: suspended || full && jobs.GetDeadLetters() > 0,
-		warning: cmp.Or(flowstate.Flow{Name: flow}.ReadAheadBlocked(s), flowstate.SettingNotApplied(s)),
+		stopped:  suspended || full && jobs.GetDeadLetters() > 0,
+		warning:  cmp.Or(flowstate.Flow{Name: flow}.ReadAheadBlocked(s), flowstate.SettingNotApplied(s)),
+		setAside: flowstate.SetAside(s),
 	}
 }
 

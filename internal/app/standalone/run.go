@@ -20,8 +20,8 @@ import (
 	"github.com/workpulling/workpulling/sidecar/producer"
 )
 
-// ErrDeadLetters says that a run with Options.ExitWhenEmpty has ended with dead letters left.
-var ErrDeadLetters = errors.New("dead letters are left: a person has to look at them")
+// ErrProblemsLeft says that a run with Options.ExitWhenEmpty has ended with problems that need a person, such as dead letters.
+var ErrProblemsLeft = errors.New("the run has ended with a problem")
 
 // errDone ends a run that has nothing left to do.
 var errDone = errors.New("nothing is left to do")
@@ -41,10 +41,12 @@ type run struct {
 	jobSources    []*jobsource.Loop // in the order of the manifests
 	listener      *listener
 	paces         map[string]*pace
+	// atDone has the statuses by which nothing was left to do. Later ones show the effects of the stop too.
+	atDone []Status
 }
 
 // Run runs what the manifests say until ctx ends, and then stops it in order, which takes as long as the drain of its pools may take. It
-// returns nil after that, ErrDeadLetters, or what is wrong.
+// returns nil after that, ErrProblemsLeft, or what is wrong.
 func Run(ctx context.Context, options Options) error {
 	options.setDefaults()
 	set, err := manifest.Load(ctx, options.Manifests, options.Stdin)
@@ -210,14 +212,10 @@ func (r *run) serve(ctx context.Context) error {
 // conclude says what is left, and turns the cause of the end into the result of the run.
 func (r *run) conclude(cause error, left []Status) error {
 	r.Screen.show(left)
-	stored, letters := 0, int64(0)
+	stored := 0
 	for _, status := range left {
 		if status.Counted {
 			stored += status.Stored + status.InFlight
-		}
-		letters += status.DeadLetters
-		for _, s := range status.Sources {
-			letters += s.SetAside
 		}
 		if status.State == stateFailed && errors.Is(cause, errDone) {
 			cause = fmt.Errorf("%s: %s", status.Flow, textenc.Printable(status.Message))
@@ -227,12 +225,26 @@ func (r *run) conclude(cause error, left []Status) error {
 		r.Screen.say("%d jobs are left; the next run goes on with those that a Local or PostgreSQL queue holds", stored)
 	}
 	switch {
-	case errors.Is(cause, errDone) && letters > 0:
-		return ErrDeadLetters
-	case errors.Is(cause, errDone), errors.Is(cause, context.Canceled):
+	case errors.Is(cause, errDone):
+		return problemsLeft(r.atDone)
+	case errors.Is(cause, context.Canceled):
 		return nil
 	}
 	return cause
+}
+
+// problemsLeft returns an error with each problem that outlasts the run, or nil.
+func problemsLeft(statuses []Status) error {
+	var lines []string
+	for _, status := range statuses {
+		for _, p := range status.lasting {
+			lines = append(lines, status.Flow+": "+textenc.Printable(p.Message()))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w:\n  %s", ErrProblemsLeft, strings.Join(lines, "\n  "))
 }
 
 // watch shows the status until ctx ends, and ends the run when nothing is left, if it is to.
@@ -252,6 +264,7 @@ func (r *run) watch(ctx context.Context) error {
 		}
 		r.Screen.show(statuses)
 		if r.ExitWhenEmpty > 0 && still.after(r.ExitWhenEmpty, r.Clock.Now(), statuses) {
+			r.atDone = statuses
 			return errDone
 		}
 	}
@@ -265,6 +278,9 @@ func (r *run) statuses(ctx context.Context) []Status {
 		status := r.status(ctx, flow, now)
 		status.Lost += r.producers[flow.Name].LostJobs()
 		status.Sources = r.sourceStatuses(flow.Name)
+		for _, source := range status.Sources { // the producer hears of them later
+			status.lasting = flowstate.List(append(status.lasting, source.setAside)...)
+		}
 		if r.paces[flow.Name] == nil {
 			r.paces[flow.Name] = &pace{}
 		}

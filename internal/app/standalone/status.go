@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
@@ -72,6 +74,7 @@ type Status struct {
 	behindDeadLetters int // of Stored
 	loadProgress      string
 	notices           []flowstate.Problem // the problems that the status line does not show
+	lasting           []flowstate.Problem // those that would be left to a person if the run ended now
 }
 
 const (
@@ -123,6 +126,7 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 	for _, p := range s.Problems {
 		s.place(p)
 	}
+	s.lasting = lastingProblems(flow, stats, report)
 	if stats.Failure != nil {
 		if len(stats.Failures) == 0 {
 			s.Message = "an earlier run failed, and the queue was not checked again: " + s.Message
@@ -132,6 +136,20 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		}
 	}
 	return s
+}
+
+// lastingProblems leaves out what ends by itself, and the warnings about the queue's room, which say nothing
+// about the outcomes of jobs. It adds the batches that still await their final step, whose submitter would find no run.
+func lastingProblems(flow flowstate.Flow, stats endpoint.ProducerStats, report *protocolv1.FlowStats) []flowstate.Problem {
+	if stats.UnsealedBatches > 0 {
+		report = proto.CloneOf(report)
+		report.IncompleteBatch = stats.UnsealedBatch
+		report.IncompleteBatches = int64(stats.UnsealedBatches)
+	}
+	return slices.DeleteFunc(flow.Problems(report), func(p flowstate.Problem) bool {
+		aboutRoom := p.Severity == v1alpha1.SeverityWarning && flowstate.ConditionOf(p.Reason) == v1alpha1.ConditionQueueAvailable
+		return aboutRoom || p.Severity == v1alpha1.SeverityTransient
+	})
 }
 
 func onlySchedules(stats endpoint.ProducerStats) bool {

@@ -3,6 +3,7 @@ package standalone
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobs"
@@ -65,6 +67,29 @@ func TestARunEndsOnlyWhenNoJobCanRunWithoutAPerson(t *testing.T) {
 		}
 		if got := line(status); !strings.Contains(got, c.line) {
 			t.Errorf("%s: the line is %q, without %q", name, got, c.line)
+		}
+	}
+}
+
+func TestTheProblemsThatAreLeftDecideTheEndOfARun(t *testing.T) {
+	held := delivery.Stats{DelayedJobs: 1, Waits: waits.Counts{waits.Batch: 1}}
+	hold := batches.HeldStep{Batch: "ann|may", Hold: batches.Hold{Member: batches.Member{ID: "a", State: "cancelled"}}}
+	for name, c := range map[string]struct {
+		stats endpoint.ProducerStats
+		says  string
+	}{
+		"none":                    {},
+		"a warning about room":    {stats: endpoint.ProducerStats{EvictedResults: 1}},
+		"a dead letter":           {endpoint.ProducerStats{Stats: delivery.Stats{DeadLetters: 1}}, "dead letter"},
+		"a held step":             {endpoint.ProducerStats{Stats: held, HeldStep: hold, HeldSteps: 1}, `job "a" was cancelled`},
+		"a step that is not sent": {endpoint.ProducerStats{UnsealedBatch: "ann|may", UnsealedBatches: 1}, `batch "ann|may" has stopped`},
+	} {
+		c.stats.Phase = delivery.PhaseRunning
+		c.stats.Intake = delivery.SetIntake{Dispatch: true}
+		c.stats.QueueAvailable = true
+		err := problemsLeft([]Status{openFlow(c.stats)})
+		if errors.Is(err, ErrProblemsLeft) != (c.says != "") || !strings.Contains(fmt.Sprint(err), c.says) {
+			t.Errorf("%s: got %v, want %q", name, err, c.says)
 		}
 	}
 }

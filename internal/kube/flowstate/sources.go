@@ -20,7 +20,8 @@ func (f Flow) sourceFailure(s *protocolv1.SourceStatus) Problem {
 	return p.Causing("source " + s.GetName() + " does not read")
 }
 
-func setAside(s *protocolv1.SourceStatus) Problem {
+// SetAside says that a source keeps messages that it cannot turn into jobs.
+func SetAside(s *protocolv1.SourceStatus) Problem {
 	if s.GetSetAside() <= 0 {
 		return Problem{}
 	}

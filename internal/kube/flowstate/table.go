@@ -58,7 +58,7 @@ var table = []row{
 	{reasons: []string{v1alpha1.ReasonJobsDeadLettered}, condition: v1alpha1.ConditionHasDeadLetters, find: Flow.deadLetters},
 	{reasons: []string{v1alpha1.ReasonResultsEvicted}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.evictedResults},
 	{reasons: []string{v1alpha1.ReasonLogsDropped}, condition: v1alpha1.ConditionQueueAvailable, find: anyFlow(droppedLogs)},
-	{ofSource: anyFlow(setAside)},
+	{ofSource: anyFlow(SetAside)},
 	{ofSource: anyFlow(SettingNotApplied)},
 	{find: anyFlow(oversizedStep)},
 }
