@@ -230,6 +230,9 @@ func (c cancellation) String() string {
 	if c.Disconnected > 0 {
 		text += fmt.Sprintf("Forced %s by disconnecting: a handler that ignores this may still run.\n", plural(c.Disconnected, "job"))
 	}
+	if c.ForbiddenBatches > 0 {
+		text += jobtext.BatchesForbidden + "\n"
+	}
 	return text
 }
 
@@ -256,6 +259,7 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel FLOW [ID...]", Short: "Cancel unfinished jobs", Args: usageArgs(cobra.MinimumNArgs(1)),
 		Long: `A waiting job never runs. The handler of a running job is told to stop, and the job is not retried.
+The batches that a job has submitted are cancelled with it, also if the job itself has ended.
 
 --all, and --batch-id without another filter, also cancel final steps. Cancelling only members of a batch leaves its step held.`,
 		Example: `  workpulling jobs cancel orders order-17
@@ -342,7 +346,7 @@ func countCancellable(cmd *cobra.Command, flow *client.Flow, ids []string, filte
 		job, err := flow.Job(cmd.Context(), id)
 		if err != nil {
 			return selection.Count{}, err
-		} else if job.State != queue.StatusStored && job.State != "cancelled" {
+		} else if job.State != queue.StatusStored && job.State != "cancelled" && job.UnfinishedBatches == 0 {
 			return selection.Count{}, fmt.Errorf("nothing was cancelled: job %q has already finished (%s)", job.ID, jobjson.Word(job.State))
 		}
 		jobs = append(jobs, job)
@@ -355,6 +359,7 @@ func cancelEach(ids []string, cancel func(id string) (client.Cancellation, error
 		one, failure := cancel(id)
 		total.Cancelled, total.Requested, err = total.Cancelled+one.Cancelled, total.Requested+one.Requested, errors.Join(err, failure)
 		total.Restarted, total.Disconnected = total.Restarted+one.Restarted, total.Disconnected+one.Disconnected
+		total.ForbiddenBatches += one.ForbiddenBatches
 	}
 	return total, err
 }

@@ -113,6 +113,9 @@ func cancelled(c client.Cancellation, err error) (outcome, error) {
 	if c.Requested > 0 {
 		sentences = append(sentences, "Asked "+plural(c.Requested, "running job")+" to stop.")
 	}
+	if c.ForbiddenBatches > 0 {
+		sentences = append(sentences, jobtext.BatchesForbidden)
+	}
 	return counted(strings.Join(sentences, " "), c.Cancelled+c.Requested, err)
 }
 

@@ -45,6 +45,25 @@ func (p jobPage) StepWarning() string {
 	return ""
 }
 
+// BatchWarning says that cancelling the job cancels its batches, or is empty.
+func (p jobPage) BatchWarning() string {
+	if p.Job.Value.UnfinishedBatches == 0 {
+		return ""
+	}
+	return jobtext.BatchesCancelled(p.Job.Value.UnfinishedBatches)
+}
+
+// DropWarning is StepWarning for a drop.
+func (p jobPage) DropWarning() string {
+	switch {
+	case waits.IsFinalStep(p.Job.Value.ID):
+		return jobtext.StepDropped
+	case jobtext.Unreleased(p.Step):
+		return jobtext.MemberDropped
+	}
+	return ""
+}
+
 func (s *Server) jobView(r *http.Request) (string, any) {
 	page := jobPage{flowPage: s.flowPage(r, "jobs"), ID: r.URL.Query().Get("id")}
 	flow, id := s.client.Flow(page.Flow), page.ID

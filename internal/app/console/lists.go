@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/overview"
+	"github.com/workpulling/workpulling/internal/app/selection"
 	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
@@ -154,6 +155,8 @@ type deadLettersPage struct {
 	Place   place
 	Groups  answer[deadLetterGroups]
 	Letters answer[listing[client.DeadLetter]]
+	// DropWarning is empty unless a drop may hold a final step.
+	DropWarning string
 }
 
 // Link is like that of a jobsPage.
@@ -185,12 +188,14 @@ func (g deadLetterGroup) OtherTypes() int { return max(len(g.Types)-maxTypes, 0)
 type deadLetterRow struct {
 	Flow, Denied, Reason, Type, Cutoff string
 	Count                              int
+	DropWarning                        string
 }
 
 // Row returns the part of a group that has a type, or all of it for "".
 func (p deadLettersPage) Row(g deadLetterGroup, jobType string) deadLetterRow {
 	return deadLetterRow{
 		Flow: p.Flow, Denied: p.Denied.Manage, Reason: g.Reason, Type: jobType, Cutoff: g.Cutoff(), Count: cmp.Or(g.Types[jobType], g.Count),
+		DropWarning: p.DropWarning,
 	}
 }
 
@@ -218,6 +223,11 @@ func (s *Server) deadLettersView(r *http.Request) (string, any) {
 		groups, err := flow.DeadLetterBreakdowns(ctx, client.DeadLetterFilter{Type: filter.Type})
 		return summarizeGroups(groups, s.clock.Now()), err
 	})
+	if len(page.Letters.Value.Items) > 0 {
+		page.DropWarning = cached(r.Context(), s.cache, cacheKey{page.Flow, "drop-warning", ""}, scan, func(ctx context.Context) (string, error) {
+			return selection.DropWarning(ctx, flow), nil
+		}).Value
+	}
 	return "dead-letters", page
 }
 

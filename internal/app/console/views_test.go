@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
@@ -273,6 +274,32 @@ func TestADeadLetterShowsItsReasonOnce(t *testing.T) {
 	_, text := structureOf(t, "job", jobPage{Job: answer[client.Job]{Value: job}, Timeline: timelineOf(job)})
 	if n := strings.Count(text, "no address"); n != 1 {
 		t.Errorf("the reason appears %d times", n)
+	}
+}
+
+func TestEveryDropWarnsOfAFinalStep(t *testing.T) {
+	letters := pagesWith("a")["dead-letters"].(deadLettersPage)
+	letters.Group = ""
+	letters.DropWarning = jobtext.MemberDropped
+	page := htmlOf(t, "dead-letters", letters)
+	if drops, warnings := strings.Count(page, `data-action="/flows/a/drop`), strings.Count(page, jobtext.MemberDropped); drops != warnings || drops == 0 {
+		t.Errorf("%d of %d drops warn", warnings, drops)
+	}
+	letter := answer[client.Job]{Value: client.Job{ID: "a", State: "dead-lettered"}}
+	for state, warns := range map[string]bool{"held": true, "waiting": true, "confirmed": false, "": false} {
+		page := htmlOf(t, "job", jobPage{Job: letter, Step: client.FinalStep{State: state}})
+		if strings.Contains(page, jobtext.MemberDropped) != warns {
+			t.Errorf("with a step that is %q, the warning is shown: %t", state, !warns)
+		}
+	}
+}
+
+func TestAJobThatHasEndedOffersToCancelItsFanOuts(t *testing.T) {
+	for batches, want := range []bool{false, true} {
+		job := answer[client.Job]{Value: client.Job{ID: "a", State: "confirmed", UnfinishedBatches: batches}}
+		if strings.Contains(htmlOf(t, "job", jobPage{Job: job}), "Cancel fan-outs") != want {
+			t.Errorf("with %d batches, the button is shown: %t", batches, !want)
+		}
 	}
 }
 

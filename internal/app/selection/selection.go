@@ -31,12 +31,15 @@ type Count struct {
 	maySucceed int
 	// waitingSteps counts the FinalSteps that have not been released.
 	waitingSteps int
+	// batches counts the unfinished batches that the jobs have submitted. Only a look-up names them.
+	batches int
 	// holdsStep is set if a selected job may be a member of a batch whose step waits and is not selected.
 	holdsStep bool
 }
 
 func (c *Count) add(job client.Job) {
 	c.Jobs++
+	c.batches += job.UnfinishedBatches
 	if waits.IsFinalStep(job.ID) {
 		c.FinalSteps++
 	}
@@ -150,8 +153,20 @@ func (c Count) CancelWarning() string {
 		steps := flowstate.Count(c.FinalSteps, "final step", "final steps")
 		sentences = append(sentences, "This includes "+steps+". "+jobtext.StepCancelled)
 	}
+	if c.batches > 0 {
+		sentences = append(sentences, jobtext.BatchesCancelled(c.batches))
+	}
 	if c.holdsStep {
 		sentences = append(sentences, jobtext.MemberCancelled)
 	}
 	return strings.Join(sentences, " ")
+}
+
+// DropWarning returns the sentences for someone who is about to drop several dead letters. It is empty
+// only if no final step waits for its batch, because no list of dead letters names their batches.
+func DropWarning(ctx context.Context, flow Flow) string {
+	if waiting, err := hasMoreWaitingSteps(ctx, flow, 0); !waiting && err == nil {
+		return ""
+	}
+	return jobtext.MemberDropped
 }

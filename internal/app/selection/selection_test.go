@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/jobtext"
 )
 
 // fakeFlow has one job on each page. All its batches have a waiting step, except "plain".
@@ -89,6 +90,16 @@ func TestAMemberHoldsAStepThatIsNotCancelledWithIt(t *testing.T) {
 		count := OfJobs(t.Context(), fakeFlow{}, c.jobs)
 		if diff := cmp.Diff(c.want, effect{Steps: count.FinalSteps, Holds: count.holdsStep}); diff != "" {
 			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
+
+func TestADropWarnsWhileAStepWaits(t *testing.T) {
+	released := step
+	released.Phase = "running"
+	for want, flow := range map[string]fakeFlow{jobtext.MemberDropped: {member, step}, "": {member, released}} {
+		if got := DropWarning(t.Context(), flow); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
