@@ -68,6 +68,8 @@ type call struct {
 	stored, storedAgain, displaced tick
 	// cancelAsked precedes a request, and the next three follow an answer.
 	cancelAsked, cancelled, dropped, erased tick
+	// stopped follows the cancellation of a job that has led to its batch, if it was unfinished even then.
+	stopped tick
 	// These are when a look-up first showed it.
 	confirmed, died, forgotten tick
 	redrives                   []tick

@@ -29,9 +29,6 @@ var open = []string{
 	// An edit whose write lost its answer is reported as refused.
 	"An acknowledged call is stored, and a refused call is not.",
 
-	// Fan-outs.
-	"A final step has the key and the priority that its members share.",
-
 	// The outbox.
 	"A committed row becomes a job, or is set aside.",
 

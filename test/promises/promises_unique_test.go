@@ -54,7 +54,7 @@ var _ = addPromise("Calls with different keys never merge.", eachCall(func(_ *wo
 }))
 
 var _ = addPromise("A job is cancelled only on request, or for a newer job of its unique name.", eachCall(func(w *world, c *call) error {
-	if c.state == queue.StatusCancelled && c.cancelAsked == 0 && !w.followed(c) {
+	if c.state == queue.StatusCancelled && c.cancelAsked == 0 && !w.ancestorCancelled(c) && !w.followed(c) {
 		return fmt.Errorf("%s is cancelled", c)
 	}
 	return nil

@@ -12,6 +12,8 @@ import (
 // batch is a fan-out of two members and a final step.
 type batch struct {
 	name string
+	// parent is the id of the job that submits it, or empty.
+	parent string
 	// members and step are the calls that the fan-out makes. Replacements may have taken their jobs.
 	members []*call
 	step    *call
@@ -69,6 +71,7 @@ func (w *world) fanOut(ctx context.Context, b *batch) {
 			return true
 		}
 		c.refused = 0
+		r.Parent = b.parent
 		w.submit(ctx, verb+" of "+b.name, r, c)
 		return c.acknowledged != 0
 	}
