@@ -22,6 +22,7 @@ import { perValue } from "./per-value.js";
 import { APPLIED, type Declaration, OPTIONS } from "./task-table.js";
 import type { CapturedJob, CaptureOptions, CapturedOutcome, Progress, RunOptions } from "./testing-types.js";
 import { canonical, Turn, Turns } from "./turns.js";
+import { memberOf } from "./values.js";
 import type { HttpWorker } from "./worker.js";
 
 /** What every App and worker has, although its public type hides it. */

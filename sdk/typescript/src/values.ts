@@ -53,7 +53,7 @@ function pathTo(parent: unknown, path: string, key: string): string {
 }
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
-const memberOf = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
+export const memberOf = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
 const prototypeOf = (value: object): object | null => Object.getPrototypeOf(value) as object | null;
 
 /** Also recognizes the objects of another realm, such as a Jest test. */
