@@ -380,7 +380,7 @@ func (p *Producer) fromProducer(
 		if m, ok := message.(protocol.Produced); ok {
 			var err error
 			if c.schedule, err = p.scheduleOf(m.Job, owner); err == nil {
-				err = admitChosenID(by, m.Job)
+				err = AdmitChosenID(by, m.Job)
 			}
 			if err != nil {
 				out.Offer(invalidRefusal(wire.Malformed{Submission: new(m), Err: err}))
@@ -396,8 +396,8 @@ func (p *Producer) fromProducer(
 	return nil
 }
 
-// admitChosenID checks a job's id. The app proves a hashed id with its key, which is removed from the job.
-func admitChosenID(by transport.Submitter, job protocol.Job) error {
+// AdmitChosenID checks a job's id. The app proves a hashed id with its key, which is removed from the job.
+func AdmitChosenID(by transport.Submitter, job protocol.Job) error {
 	err := by.CheckChosenID(job.MessageID)
 	if err != nil && by.App && jobid.OfApp(job.Headers[jobid.KeyHeader]) == job.MessageID {
 		delete(job.Headers, jobid.KeyHeader)

@@ -58,3 +58,9 @@ func Hash(id string) string {
 	sum := sha256.Sum256([]byte(id))
 	return Separator + hashedScope + Separator + hex.EncodeToString(sum[:])
 }
+
+// IsHash reports whether an id has the form of a result of Hash.
+func IsHash(id string) bool {
+	scope, _ := Scope(id)
+	return scope == hashedScope
+}

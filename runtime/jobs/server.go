@@ -53,12 +53,12 @@ func (s *Server) admit(ctx context.Context, rights Rights) (Service, error) {
 	return Service{Producer: producer, Caller: caller, Log: s.Log}, err
 }
 
-// checkChosenID refuses an id of another owner, unless the caller is the producer's own program.
-func (s *Server) checkChosenID(service Service, id string) error {
+// admitChosenID refuses an id of another owner, unless the caller is the producer's own program.
+func (s *Server) admitChosenID(service Service, job protocol.Job) error {
 	if s.InProcess {
 		return nil
 	}
-	return service.Caller.CheckChosenID(id)
+	return endpoint.AdmitChosenID(service.Caller.Submitter, job)
 }
 
 // GetCapabilities implements pb.JobsServer.
@@ -151,6 +151,9 @@ func (s *Server) CancelJob(ctx context.Context, r *pb.CancelJobRequest) (*pb.Can
 	if err != nil {
 		return nil, err
 	}
+	if r.GetOnlyOwn() {
+		return &pb.CancelJobResponse{}, service.CancelOwn(ctx, r.GetReason(), r.GetMessageId())
+	}
 	done, _, err := service.Cancel(ctx, r.GetReason(), r.GetForce(), r.GetMessageId())
 	return &pb.CancelJobResponse{
 		Cancelled: done.Status != queue.StatusStored && err == nil, HangPolicy: string(done.HangPolicy),
@@ -205,9 +208,13 @@ func (s *Server) CompareJob(ctx context.Context, r *pb.CompareJobRequest) (*pb.C
 		return nil, err
 	}
 	job := protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()}
-	entries := []Entry{{Job: job, Err: cmp.Or(job.Validate(0), s.checkChosenID(service, job.MessageID))}}
+	entries := []Entry{{Job: job, Err: cmp.Or(job.Validate(0), s.admitChosenID(service, job))}}
 	service.Compare(ctx, entries)
-	return &pb.CompareJobResponse{}, entries[0].Err
+	if e := entries[0]; e.Err != nil || e.State == queue.StatusConfirmed {
+		return &pb.CompareJobResponse{}, e.Err
+	}
+	abandoned, err := service.isOwnAbandoned(ctx, job.MessageID)
+	return &pb.CompareJobResponse{Abandoned: abandoned}, err
 }
 
 // CountJobs implements pb.JobsServer.
@@ -238,7 +245,11 @@ func (s *Server) ReplaceJob(ctx context.Context, r *pb.ReplaceJobRequest) (*pb.R
 		return nil, err
 	}
 	job := protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()}
-	stored, err := service.Replace(ctx, job, s.checkChosenID(service, job.MessageID))
+	replace := service.Replace
+	if r.GetOnlyOwn() {
+		replace = service.ReplaceOwn
+	}
+	stored, err := replace(ctx, job, s.admitChosenID(service, job))
 	return &pb.ReplaceJobResponse{Sequence: stored.StoreSeq, Verdict: pb.StoreVerdict(stored.Verdict)}, err
 }
 

@@ -33,7 +33,7 @@ func (s *Server) SubmitUniqueJob(ctx context.Context, r *pb.SubmitUniqueJobReque
 		maps.Copy(job.Headers, r.GetHeaders())
 		job.Headers[protocol.HeaderUnique] = "true"
 	}
-	entries := []Entry{{Job: job, Err: cmp.Or(job.Validate(0), s.checkChosenID(service, job.MessageID))}}
+	entries := []Entry{{Job: job, Err: cmp.Or(job.Validate(0), s.admitChosenID(service, job))}}
 	service.Submit(ctx, Request{MustAcknowledge: true}, entries)
 	e := &entries[0]
 	e.Acknowledge()

@@ -233,10 +233,13 @@ func (*EraseJobResponse) Descriptor() ([]byte, []int) {
 }
 
 type ReplaceJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	MessageId     string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
-	Headers       map[string]string      `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Payload       []byte                 `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	MessageId string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	Headers   map[string]string      `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Payload   []byte                 `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
+	// only_own makes the job of another owner an invalid argument, whatever verbs the caller has.
+	// Producers of 0.8 ignore it.
+	OnlyOwn       bool `protobuf:"varint,4,opt,name=only_own,json=onlyOwn,proto3" json:"only_own,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,6 +293,13 @@ func (x *ReplaceJobRequest) GetPayload() []byte {
 		return x.Payload
 	}
 	return nil
+}
+
+func (x *ReplaceJobRequest) GetOnlyOwn() bool {
+	if x != nil {
+		return x.OnlyOwn
+	}
+	return false
 }
 
 type ReplaceJobResponse struct {
@@ -1574,7 +1584,10 @@ type CancelJobRequest struct {
 	// reason is for the audit trail.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// force applies the pool's hang policy to a running handler at once. It needs the verb cancel.
-	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
+	// only_own leaves the jobs of other owners alone, whatever verbs the caller has, and ignores force.
+	// An unknown or finished job is then no error, and the response is empty. Producers of 0.8 ignore it.
+	OnlyOwn       bool `protobuf:"varint,4,opt,name=only_own,json=onlyOwn,proto3" json:"only_own,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1626,6 +1639,13 @@ func (x *CancelJobRequest) GetReason() string {
 func (x *CancelJobRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *CancelJobRequest) GetOnlyOwn() bool {
+	if x != nil {
+		return x.OnlyOwn
 	}
 	return false
 }
@@ -2179,7 +2199,10 @@ func (x *CompareJobRequest) GetPayload() []byte {
 }
 
 type CompareJobResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// abandoned is true if the caller's job of this id was cancelled, is being cancelled, or has failed.
+	// Producers of 0.8 never set it.
+	Abandoned     bool `protobuf:"varint,1,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2212,6 +2235,13 @@ func (x *CompareJobResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CompareJobResponse.ProtoReflect.Descriptor instead.
 func (*CompareJobResponse) Descriptor() ([]byte, []int) {
 	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *CompareJobResponse) GetAbandoned() bool {
+	if x != nil {
+		return x.Abandoned
+	}
+	return false
 }
 
 type CountJobsRequest struct {
@@ -2649,12 +2679,13 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x12\n" +
-	"\x10EraseJobResponse\"\xd2\x01\n" +
+	"\x10EraseJobResponse\"\xed\x01\n" +
 	"\x11ReplaceJobRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12H\n" +
 	"\aheaders\x18\x02 \x03(\v2..workpulling.v1.ReplaceJobRequest.HeadersEntryR\aheaders\x12\x18\n" +
-	"\apayload\x18\x03 \x01(\fR\apayload\x1a:\n" +
+	"\apayload\x18\x03 \x01(\fR\apayload\x12\x19\n" +
+	"\bonly_own\x18\x04 \x01(\bR\aonlyOwn\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"h\n" +
@@ -2762,12 +2793,13 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\x10GetResultRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12-\n" +
-	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"_\n" +
+	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"z\n" +
 	"\x10CancelJobRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"|\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\x12\x19\n" +
+	"\bonly_own\x18\x04 \x01(\bR\aonlyOwn\"|\n" +
 	"\x11CancelJobResponse\x12\x1c\n" +
 	"\tcancelled\x18\x01 \x01(\bR\tcancelled\x12(\n" +
 	"\x10handler_not_told\x18\x02 \x01(\bR\x0ehandlerNotTold\x12\x1f\n" +
@@ -2806,8 +2838,9 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\apayload\x18\x03 \x01(\fR\apayload\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x14\n" +
-	"\x12CompareJobResponse\"&\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"2\n" +
+	"\x12CompareJobResponse\x12\x1c\n" +
+	"\tabandoned\x18\x01 \x01(\bR\tabandoned\"&\n" +
 	"\x10CountJobsRequest\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\"\xa4\x01\n" +
 	"\x11CountJobsResponse\x12\x1c\n" +

@@ -92,7 +92,9 @@ type SourceGrant struct {
 	RoomWithCredit int64       `protobuf:"varint,7,opt,name=room_with_credit,json=roomWithCredit,proto3" json:"room_with_credit,omitempty"`
 	Jobs           *SourceJobs `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// app is true if the source's jobs belong to the flow's app. Producers of 0.7 never set it.
-	App           bool `protobuf:"varint,9,opt,name=app,proto3" json:"app,omitempty"`
+	App bool `protobuf:"varint,9,opt,name=app,proto3" json:"app,omitempty"`
+	// level is the producer's. Producers of 0.8 never set it.
+	Level         int32 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -190,6 +192,13 @@ func (x *SourceGrant) GetApp() bool {
 	return false
 }
 
+func (x *SourceGrant) GetLevel() int32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 var File_protocol_v1_sources_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_sources_proto_rawDesc = "" +
@@ -197,7 +206,7 @@ const file_protocol_v1_sources_proto_rawDesc = "" +
 	"\x19protocol/v1/sources.proto\x12\x0eworkpulling.v1\x1a\x1dprotocol/v1/workpulling.proto\"X\n" +
 	"\fSourceReport\x124\n" +
 	"\x06status\x18\x01 \x01(\v2\x1c.workpulling.v1.SourceStatusR\x06status\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"\xb5\x02\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\"\xcb\x02\n" +
 	"\vSourceGrant\x12\x16\n" +
 	"\x06active\x18\x01 \x01(\bR\x06active\x12\x12\n" +
 	"\x04room\x18\x02 \x01(\x03R\x04room\x12#\n" +
@@ -207,7 +216,9 @@ const file_protocol_v1_sources_proto_rawDesc = "" +
 	"\x06strict\x18\x06 \x01(\bR\x06strict\x12(\n" +
 	"\x10room_with_credit\x18\a \x01(\x03R\x0eroomWithCredit\x12.\n" +
 	"\x04jobs\x18\b \x01(\v2\x1a.workpulling.v1.SourceJobsR\x04jobs\x12\x10\n" +
-	"\x03app\x18\t \x01(\bR\x03app2R\n" +
+	"\x03app\x18\t \x01(\bR\x03app\x12\x14\n" +
+	"\x05level\x18\n" +
+	" \x01(\x05R\x05level2R\n" +
 	"\aSources\x12G\n" +
 	"\x06Report\x12\x1c.workpulling.v1.SourceReport\x1a\x1b.workpulling.v1.SourceGrant(\x010\x01BCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
 
