@@ -20,16 +20,20 @@ type entry struct {
 	// resubmitted is true if an earlier session may have stored the job, and repeat if an earlier
 	// message has.
 	resubmitted, repeat bool
-	// unique is the name of a job that is submitted with a call of its own, because the stream does not
-	// merge. calling is true during that call.
-	unique  protocol.KeyHash
-	calling bool
+	// unique is the name of a unique job.
+	unique protocol.KeyHash
+	// calling is true during the entry's call. A replacement is postponed while the job that it replaces
+	// is being cancelled.
+	calling, postponed bool
+	postponements      int
+	// needsCheck is true if the flow has the row's job unfinished, and a call must tell whether that is being cancelled.
+	needsCheck bool
 
 	// token is 0 until the job is submitted in the current session, and answered is true once that
 	// session has said Stored.
 	token    uint64
 	answered bool
-	// stored is true once any session has said Stored.
+	// stored is true once any session has said Stored, or the call has succeeded.
 	stored bool
 	// settling is true once the entry was given to the broker's side, and settled once the broker has
 	// confirmed that it is acknowledged or set aside.
@@ -50,7 +54,7 @@ func newEntry(source string, m Message, maxPayload int) *entry {
 
 // defaultContentType gives a job without a content type that one, and keeps its id.
 func (e *entry) defaultContentType(contentType string) {
-	if contentType == "" || e.job.Headers[protocol.HeaderContentType] != "" {
+	if contentType == "" || e.job.Headers[protocol.HeaderContentType] != "" || e.message.Action == Cancel {
 		return
 	}
 	typed := e.message
@@ -66,22 +70,36 @@ func (e *entry) avoidConflict() {
 		return
 	}
 	if e.message.AppKey != "" {
-		e.message.Conflict = true
-		e.invalid = fmt.Sprintf("the flow has the id %.200q with other content; delete the row, or give it another workpulling-id and set its retry_at to NULL",
-			e.message.AppKey)
-		if e.holdsKey() {
-			e.invalid += fmt.Sprintf(". Until then, the later rows of the key %.100q wait", e.key)
-		}
+		e.keepForAPerson(fmt.Sprintf("the flow has the id %.200q with other content; %s", e.message.AppKey, newIDRemedy))
 		return
 	}
 	e.job.MessageID += "+" // another submitter has used the id
 	e.defaultContentType(e.contentType)
 }
 
+// The remedies for a row whose id is taken.
+const (
+	newIDRemedy   = "delete the row, or give it another workpulling-id and set its retry_at to NULL"
+	replaceRemedy = `delete the row, or give it the attribute "@action": "replace" and set its retry_at to NULL; ` +
+		"an app avoids this with the option replace"
+)
+
+// keepForAPerson has the message set aside without another try.
+func (e *entry) keepForAPerson(reason string) {
+	e.message.Conflict = true
+	e.invalid = reason
+	if e.holdsKey() {
+		e.invalid += fmt.Sprintf(". Until then, the later rows of the key %.100q wait", e.key)
+	}
+}
+
+// needsCall reports whether the entry takes a call of its own, because the stream only stores.
+func (e *entry) needsCall() bool { return e.unique != 0 || e.message.Action != Submit }
+
 // needsSubmission reports whether the job is neither under way nor decided in the current session.
 func (e *entry) needsSubmission() bool {
-	if e.unique != 0 {
-		return !e.calling && !e.stored && e.invalid == ""
+	if e.needsCall() {
+		return !e.calling && !e.postponed && !e.stored && e.invalid == ""
 	}
 	return e.token == 0 && e.invalid == ""
 }

@@ -32,8 +32,12 @@ const (
 )
 
 // jobOf returns the job of a message of the named source. With an error, which says why the message
-// cannot become a job, it still returns the job's id and headers.
+// cannot become a job, it still returns the job's id and headers. Of a cancellation, it returns
+// the id, and the reason as the payload.
 func jobOf(source string, m Message, maxPayload int) (protocol.Job, error) {
+	if m.Action == Cancel {
+		return protocol.Job{MessageID: m.AppID(), Payload: []byte(protocol.ClipReason(string(m.Body)))}, m.Invalid
+	}
 	job := protocol.NewEventJob(idOf(source, m), headersOf(m), m.Body)
 	if m.OmittedBytes > 0 || len(m.Body) > maxPayload {
 		return job, fmt.Errorf("it has %d bytes, and the spec.payload.maxBytes in effect is %d", max(m.OmittedBytes, int64(len(m.Body))), maxPayload)
@@ -48,7 +52,7 @@ const maxReadableID = 100
 // content, so a reused id with other content is another job, even after the queue has forgotten the first.
 func idOf(source string, m Message) string {
 	if m.AppKey != "" {
-		return jobid.OfApp(m.AppKey)
+		return m.AppID()
 	}
 	id := m.ID
 	if id == "" {

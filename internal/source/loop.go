@@ -12,6 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
@@ -81,7 +82,8 @@ func (l *Loop) Run(ctx context.Context) {
 			continue
 		}
 		err := l.read(ctx, Settings{
-			Strict: grant.GetStrict(), MaxPayload: int(grant.GetMaxPayloadBytes()), App: grant.GetApp(), NoteConsumer: l.noteConsumer,
+			Strict: grant.GetStrict(), MaxPayload: int(grant.GetMaxPayloadBytes()), App: grant.GetApp(), Level: levelOf(grant),
+			NoteConsumer: l.noteConsumer,
 		})
 		l.state.room(0)
 		if err == nil || errors.Is(err, ErrReopen) || ctx.Err() != nil {
@@ -94,6 +96,8 @@ func (l *Loop) Run(ctx context.Context) {
 		backoff.Sleep(ctx, wait/2+rand.N(wait/2))
 	}
 }
+
+func levelOf(grant *pb.SourceGrant) int { return min(int(grant.GetLevel()), protocol.Level) }
 
 // awaitGrant waits for the producer's next answer. Without a producer no pod reads, so this one
 // keeps the broker from deleting the queue or consumer as unused.

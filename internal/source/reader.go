@@ -6,6 +6,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/runtime/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -14,7 +15,7 @@ import (
 type Open func(ctx context.Context, settings Settings) (Reader, error)
 
 // Settings are what an adapter needs besides its part of the source's document. The loop opens a
-// new Reader when Strict, MaxPayload or App changes.
+// new Reader when Strict, MaxPayload, App or Level changes.
 type Settings struct {
 	Files Files
 	Log   logr.Logger
@@ -27,6 +28,8 @@ type Settings struct {
 	// App says that the producer gives the source's jobs to the flow's app. Only then may a message have
 	// an AppKey, and are unique jobs merged.
 	App bool
+	// Level is the protocol.Level that both the source and its producer have, or 0 with a producer of 0.8.
+	Level int
 	// Standby says that only Depth and Close will be called, because the producer cannot be reached.
 	// Another pod may be reading, so the Reader must create nothing and must not disturb that pod.
 	Standby bool
@@ -98,6 +101,18 @@ type Limit struct {
 	Bytes int
 }
 
+// Action is what a message asks of the flow.
+type Action string
+
+const (
+	// Submit stores the message's job, unless the flow has it.
+	Submit Action = ""
+	// Replace stores it in the place of a job with its id that waits, was cancelled or has failed.
+	Replace Action = "replace"
+	// Cancel cancels the app's job with that id. The body is the reason.
+	Cancel Action = "cancel"
+)
+
 // Message is one delivery of a broker.
 type Message struct {
 	// ID is the same in every delivery of the message, or empty if the broker has no such id.
@@ -105,7 +120,9 @@ type Message struct {
 	// AppKey, if set, is the id that the flow's app gave the job. The job then equals the app's direct
 	// submission: its id derives from AppKey alone, and Attributes are its headers as they are.
 	AppKey string
-	// Conflict is set by the loop if the flow has AppKey with other content.
+	// Action needs an AppKey, unless it is Submit.
+	Action Action
+	// Conflict is set by the loop if the job that has AppKey rules the message out.
 	Conflict bool
 	// Generation tells queues apart whose ids could be equal: another queue, or a recreated one.
 	Generation string
@@ -129,6 +146,14 @@ type Message struct {
 	Invalid error
 	// Handle is the adapter's own reference to this delivery, such as a receipt handle.
 	Handle string
+}
+
+// AppID returns the id of the job that a message with an AppKey means.
+func (m Message) AppID() string {
+	if m.Action == Cancel { // it takes the id of a handle, which may be a hash already
+		return jobid.HashIfLong(m.AppKey)
+	}
+	return jobid.OfApp(m.AppKey)
 }
 
 // JobKey returns the key of the message's job, however the message gives it, or "".

@@ -111,7 +111,8 @@ func (s *session) move(ctx, stop context.Context, files string) {
 	var resume <-chan time.Time
 	for stopped := stop.Done(); ; {
 		grant := s.state.grant()
-		if !grant.GetActive() || grant.GetApp() != s.settings.App { // the producer would give what is held another owner
+		// Another producer would give what is held another owner, or could not carry it out.
+		if !grant.GetActive() || grant.GetApp() != s.settings.App || levelOf(grant) != s.settings.Level {
 			return
 		}
 		if grant.GetStrict() != s.settings.Strict || int(grant.GetMaxPayloadBytes()) != s.settings.MaxPayload {
@@ -121,7 +122,7 @@ func (s *session) move(ctx, stop context.Context, files string) {
 		if drained != nil && len(s.window.entries) == 0 && !s.window.receiving {
 			return
 		}
-		if s.window.paused && resume == nil {
+		if resume == nil && s.window.awaitsResumption() {
 			resume = time.After(refusalPause)
 		}
 		select {
@@ -129,7 +130,8 @@ func (s *session) move(ctx, stop context.Context, files string) {
 			result()
 		case <-s.state.granted:
 		case <-resume:
-			s.window.paused, resume = false, nil
+			s.window.resume()
+			resume = nil
 		case <-ticker.C:
 			if s.keep(ctx); s.stalled >= releaseAfter || s.Files.version() != files {
 				drain()
@@ -152,7 +154,7 @@ func (s *session) advance(ctx, receiveCtx context.Context) {
 		s.stream.Close() // keepStream opens another
 	}
 	for _, e := range calls {
-		s.submitUnique(ctx, e)
+		s.call(ctx, e)
 	}
 	if !s.settling { // after send, which frees the key of an entry that was set aside
 		s.settle(ctx, s.window.takeDecided())
@@ -191,7 +193,7 @@ func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 		for i, m := range messages {
 			entries[i] = newEntry(s.Name, m, s.settings.MaxPayload)
 			entries[i].defaultContentType(s.DefaultContentType)
-			if s.settings.App {
+			if s.settings.App && m.Action == Submit {
 				entries[i].unique = endpoint.UniqueName(entries[i].job, jobid.AppScope)
 			}
 		}

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -19,10 +20,12 @@ type window struct {
 	paused bool
 	// receiving is true while a Receive is under way.
 	receiving bool
-	// calling counts the unique jobs that are under way.
+	// calling counts the calls that are under way.
 	calling int
 	// conflicts are the acknowledgements of submissions whose id another job has.
 	conflicts []protocol.FromProducer
+	// busyIDs belongs to send, and is kept only to spare it the allocations.
+	busyIDs map[string]bool
 }
 
 // restart begins a session, or ends one if session is empty. Stored jobs are submitted again too,
@@ -32,7 +35,7 @@ func (w *window) restart(session string) {
 	w.byToken = map[uint64]*entry{}
 	for _, e := range w.entries {
 		e.resubmitted = e.resubmitted || e.token != 0
-		e.token, e.answered = 0, false
+		e.token, e.answered, e.needsCheck = 0, false, false
 	}
 }
 
@@ -52,6 +55,10 @@ func (w *window) receive(message protocol.ToProducer) {
 			w.conflicts = append(w.conflicts, w.storedAck(e))
 			w.withdraw(e)
 			e.avoidConflict()
+		case m.Verdict == protocol.AlreadyDeadLettered && e.message.AppKey != "" && !e.stored:
+			w.abandon(e)
+		case m.Verdict == protocol.AlreadyStored && e.message.AppKey != "" && !e.stored:
+			e.answered, e.needsCheck = true, true
 		default:
 			if !e.stored {
 				e.repeat = m.Verdict != protocol.StoredNew && e.message.FirstDelivery && !e.resubmitted
@@ -63,6 +70,15 @@ func (w *window) receive(message protocol.ToProducer) {
 			w.refused(e, m)
 		}
 	}
+}
+
+// abandon has a row set aside whose job will not run. It may be a new call or a repeat after a crash,
+// so neither deleting nor running it is safe.
+func (w *window) abandon(e *entry) {
+	w.conflicts = append(w.conflicts, w.storedAck(e))
+	w.withdraw(e)
+	e.answered = false
+	e.keepForAPerson(fmt.Sprintf("the job %.200q was cancelled or has failed; %s", e.message.AppKey, replaceRemedy))
 }
 
 func (w *window) refused(e *entry, m protocol.Refused) {
@@ -88,7 +104,7 @@ func (w *window) storedAck(e *entry) protocol.FromProducer {
 	return protocol.StoredAck{Session: w.session, Token: e.token, MessageID: e.job.MessageID}
 }
 
-// send returns the messages for the producer and the unique jobs to submit, and forgets the entries
+// send returns the messages for the producer and the calls to make, and forgets the entries
 // that are finished.
 func (w *window) send() (out []protocol.FromProducer, calls []*entry) {
 	out = w.conflicts
@@ -99,32 +115,55 @@ func (w *window) send() (out []protocol.FromProducer, calls []*entry) {
 			w.withdraw(e)
 			return true
 		}
-		return e.settled && (e.invalid != "" || e.unique != 0)
+		return e.settled && (e.invalid != "" || e.needsCall())
 	})
-	// The producer may refuse one job and store the next, so a strict key has one job under way. So has a
-	// unique name, whose last call decides the job's content.
-	busy, busyNames := map[string]bool{}, map[protocol.KeyHash]bool{}
+	// The producer may refuse one job and store the next, so a strict key has one job under way. An id or a
+	// unique name is busy until the broker has forgotten its entry, which a crash would repeat after the next.
+	busyKeys, busyNames := map[string]bool{}, map[protocol.KeyHash]bool{}
+	if w.busyIDs == nil {
+		w.busyIDs = map[string]bool{}
+	}
+	clear(w.busyIDs)
 	for _, e := range w.entries {
-		switch ready := e.needsSubmission() && !w.paused && !busy[e.key]; {
-		case ready && e.unique == 0:
+		waits := w.paused || busyKeys[e.key] || busyNames[e.unique] || w.busyIDs[e.job.MessageID]
+		ready := e.needsSubmission() && !waits
+		checkDue := e.needsCheck && !e.calling && !w.paused
+		switch {
+		case ready && !e.needsCall():
 			if e.token = w.takeToken(); e.token == 0 {
 				return out, calls
 			}
 			w.byToken[e.token] = e
 			out = append(out, protocol.Produced{Session: w.session, Token: e.token, Job: e.job})
-		case ready && w.session != "" && w.calling < maxUniqueCalls && !busyNames[e.unique]:
+		case (ready || checkDue) && w.session != "" && w.calling < maxCalls:
 			e.calling = true
 			w.calling++
 			calls = append(calls, e)
 		}
 		if w.strict && e.key != "" && !e.stored {
-			busy[e.key] = true
+			busyKeys[e.key] = true
 		}
-		if e.unique != 0 && !e.stored && e.invalid == "" {
+		if e.unique != 0 {
 			busyNames[e.unique] = true
+		}
+		if e.message.AppKey != "" {
+			w.busyIDs[e.job.MessageID] = true
 		}
 	}
 	return out, calls
+}
+
+// awaitsResumption reports whether a refusal that will pass holds up an entry.
+func (w *window) awaitsResumption() bool {
+	return w.paused || slices.ContainsFunc(w.entries, func(e *entry) bool { return e.postponed })
+}
+
+// resume lets the entries be tried again after such a refusal.
+func (w *window) resume() {
+	w.paused = false
+	for _, e := range w.entries {
+		e.postponed = false
+	}
 }
 
 // spareTokens returns how many more messages could be submitted at once.

@@ -145,6 +145,7 @@ func TestWindowSubmitsUniqueJobsInTheOrderOfTheirNameAndKey(t *testing.T) {
 		for _, e := range calls {
 			ids += e.job.MessageID
 			w.called(e, answer)
+			e.settled = e.stored
 		}
 		for _, message := range out {
 			m := message.(protocol.Produced)

@@ -170,6 +170,7 @@ func (r *sourceRegistry) grant(active bool, ahead readAhead, jobs *protocolv1.So
 	document, stats := r.document(), ahead.flow
 	grant := &protocolv1.SourceGrant{
 		Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys, Jobs: jobs, App: ahead.outbox,
+		Level: protocol.Level,
 	}
 	grant.PausedReason, grant.PausedMessage = r.paused(*stats)
 	if grant.GetPausedReason() == "" && ahead.own.Incomplete && ahead.maxJobs > 0 {

@@ -36,7 +36,7 @@ var _ = Describe("The manifests of the command outbox", Label("outbox"), func() 
 
 		By("applying what the command prints")
 		d.exec(ctx, jobs, cliOutput(ctx, "outbox", "shop", "--sql")+fmt.Sprintf(`GRANT USAGE ON SCHEMA workpulling_outbox TO %[1]s;
-			GRANT SELECT, UPDATE, DELETE ON workpulling_outbox.jobs TO %[1]s; GRANT SELECT, INSERT ON workpulling_outbox.flows TO %[1]s`, role))
+			GRANT SELECT, UPDATE, DELETE ON workpulling_outbox.jobs TO %[1]s; GRANT SELECT, INSERT ON workpulling_outbox.flows, workpulling_outbox.levels TO %[1]s`, role))
 		Expect(d.Secret(ctx, kubectl, b.namespace, "shop-outbox", "")).To(Succeed())
 		b.change(ctx, "secret/shop-outbox", fmt.Sprintf(`{"stringData":{"url":%q}}`, d.DSN(role, "first")))
 		manifests := cliOutput(ctx, "outbox", "shop")

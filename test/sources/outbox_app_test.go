@@ -35,16 +35,20 @@ type texts = map[string]string
 func TestPostgreSQLOutboxOfAnApp(t *testing.T) {
 	t.Parallel()
 	runWith(t, startPostgreSQL(t), map[string]func(*testing.T, *postgreSQL){
-		"MakesOneJobOfARowAndADirectCall": outboxMakesOneJobOfARowAndADirectCall,
-		"KeepsAConflictForAPerson":        outboxKeepsAConflictForAPerson,
-		"MergesUniqueRows":                outboxMergesUniqueRows,
-		"IsSharedByFlows":                 outboxIsSharedByFlows,
-		"MovesWhileItIsRead":              outboxMovesWhileItIsRead,
-		"PrefersATableThatWasNotMoved":    outboxPrefersATableThatWasNotMoved,
-		"NeedsAProducerThatKnowsTheApp":   outboxNeedsAProducerThatKnowsTheApp,
-		"WaitsInTheServer":                outboxWaitsInTheServer,
-		"IsMissedByItsFlow":               outboxIsMissedByItsFlow,
-		"HasSQLForAnyName":                outboxHasSQLForAnyName,
+		"MakesOneJobOfARowAndADirectCall":   outboxMakesOneJobOfARowAndADirectCall,
+		"KeepsAConflictForAPerson":          outboxKeepsAConflictForAPerson,
+		"FollowsTheOrderOfAnID":             outboxFollowsTheOrderOfAnID,
+		"DeletesRowsThatWereOvertaken":      outboxDeletesRowsThatWereOvertaken,
+		"KeepsARowWhoseJobIsBeingCancelled": outboxKeepsARowWhoseJobIsBeingCancelled,
+		"RecordsItsLevel":                   outboxRecordsItsLevel,
+		"MergesUniqueRows":                  outboxMergesUniqueRows,
+		"IsSharedByFlows":                   outboxIsSharedByFlows,
+		"MovesWhileItIsRead":                outboxMovesWhileItIsRead,
+		"PrefersATableThatWasNotMoved":      outboxPrefersATableThatWasNotMoved,
+		"NeedsAProducerThatKnowsTheApp":     outboxNeedsAProducerThatKnowsTheApp,
+		"WaitsInTheServer":                  outboxWaitsInTheServer,
+		"IsMissedByItsFlow":                 outboxIsMissedByItsFlow,
+		"HasSQLForAnyName":                  outboxHasSQLForAnyName,
 	})
 }
 
@@ -132,10 +136,6 @@ func outboxMakesOneJobOfARowAndADirectCall(t *testing.T, server *postgreSQL) {
 		b.insert(id, fmt.Sprint(i+1), options.Key, attributes)
 		b.insert(id, fmt.Sprint(i+1), options.Key, attributes)
 	}
-	b.submit(client, "cancelled", "never", nil, workpulling.JobOptions{Delay: time.Hour})
-	_, err := client.Cancel(t.Context(), "cancelled", "")
-	must(t, err)
-	b.insert("cancelled", "never", "", nil)
 	b.awaitRows(0)
 	b.submit(client, "row first", "1", headers, options)
 	b.insert("last", "4", "", nil)

@@ -4,6 +4,7 @@
 //   - No row is skipped. Each count starts at the oldest row, and Receive starts later only where a
 //     count has found nothing due and no open transaction can add a row.
 //   - A flow is registered only by a source whose producer gives its jobs to the app.
+//   - A row that is set aside or withheld never undoes a later cancellation, replacement or call of its name.
 //   - A row is identified by its random id, because a truncated or restored table repeats positions.
 //   - No lock or transaction is held between calls, or for long by a wait. Two readers see the same rows in the same
 //     order, and the queue stores each row once.
@@ -105,7 +106,7 @@ func (r *reader) open(ctx context.Context) (err error) {
 	if r.registry != "" {
 		others = "ARRAY(SELECT name FROM " + r.registry + " WHERE name <> " + literal(r.flow) + ")"
 	}
-	r.sql = strings.NewReplacer("{key}", key, "{others}", others, "{table}", r.table, "{registry}", r.registry).Replace
+	r.sql = strings.NewReplacer("{key}", key, "{others}", others, "{table}", r.table, "{registry}", r.registry, "{levels}", r.levels).Replace
 	// A missing right must show before a row is stored that cannot be deleted.
 	if _, err = r.pool.Exec(ctx, r.sql(deleteRows), nil, nil); err == nil {
 		_, err = r.pool.Exec(ctx, r.sql(setAside), nil, nil, 0, "", false)
@@ -116,14 +117,16 @@ func (r *reader) open(ctx context.Context) (err error) {
 	if _, _, err = r.checkPolicies(ctx); err != nil {
 		return err
 	}
+	if err := r.recordLevel(ctx); err != nil { // first, so that a registered flow takes every kind of row
+		return err
+	}
 	return r.register(ctx)
 }
 
 // scan runs selectRows or countRows, and records the server's time, which leaves out the network's.
 func (r *reader) scan(ctx context.Context, query string, took *cost, read func(pgx.Rows) error, more ...any) error {
 	var batch pgx.Batch
-	// The planner overestimates rowKey, and would compile each query for longer than it runs.
-	batch.Queue(`SELECT set_config('jit', 'off', true)`)
+	batch.Queue(withoutJIT)
 	batch.Queue(r.sql(query), append([]any{r.heldIDs(), r.table}, more...)...).Query(read)
 	batch.Queue(`SELECT clock_timestamp() - now()`).QueryRow(func(row pgx.Row) error {
 		took[1] = took[0]
@@ -181,11 +184,17 @@ func (r *reader) poll(ctx context.Context, limit source.Limit) (messages []sourc
 	if err != nil {
 		return nil, err
 	}
+	messages = r.hold(messages, mark, current, shared)
+	return messages, r.supersede(ctx, messages)
+}
+
+// hold completes the messages of a poll that began at a watermark and found the table's version current.
+func (r *reader) hold(messages []source.Message, mark watermark, current string, shared bool) []source.Message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if mark.start != 0 && current != mark.version { // earlier rows of their keys may be due
 		r.mark.start, r.pollCost = 0, cost{}
-		return nil, nil
+		return nil
 	}
 	for i, m := range messages {
 		messages[i].Invalid = r.checkRow(m, shared)
@@ -194,12 +203,15 @@ func (r *reader) poll(ctx context.Context, limit source.Limit) (messages []sourc
 			delete(m.Attributes, idAttribute)
 			delete(m.Attributes, flowAttribute)
 		}
+		if messages[i].Invalid == nil {
+			messages[i].Invalid = r.takeAction(&messages[i])
+		}
 		r.held[m.ID], r.mark.seen, r.missed = "", max(r.mark.seen, positionOf(m)), 0
 		if r.settings.Strict {
 			r.held[m.ID], messages[i].HoldsKey = messages[i].JobKey(), true
 		}
 	}
-	return messages, nil
+	return messages
 }
 
 // checkRow returns why a row must not become a job of this flow.
@@ -254,6 +266,10 @@ func attributesOf(object []byte) map[string]string {
 
 // Ack implements source.Reader.
 func (r *reader) Ack(ctx context.Context, messages []source.Message) error {
+	// An earlier row that was held when these were received may have been set aside since.
+	if err := r.supersede(ctx, messages); err != nil {
+		return err
+	}
 	if err := r.change(ctx, deleteRows, messages); err != nil {
 		return err
 	}

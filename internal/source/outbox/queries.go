@@ -15,6 +15,9 @@ var rowKey = `left(CASE WHEN o.key <> '' THEN o.key WHEN jsonb_typeof(o.attribut
 	(SELECT nullif(value, '') FROM jsonb_each_text(o.attributes::jsonb) AS a (name, value)
 	WHERE value IS NOT NULL AND name COLLATE "C" ~* $re$` + keyName + `$re$ ORDER BY name COLLATE "C" LIMIT 1) END, 1024)`
 
+// withoutJIT precedes a query with rowKey, which the planner overestimates and would compile for longer than it runs.
+const withoutJIT = `SELECT set_config('jit', 'off', true)`
+
 // In the queries below, {key} is rowKey if keys are strict and otherwise NULL, {others} is an array of the
 // other registered flows, $1 has the ids that the reader holds, and $2 is the table's name.
 const (

@@ -22,9 +22,12 @@ const (
 	// DefaultTable is the table of a source that names none.
 	DefaultTable = defaultSchema + "." + defaultName
 
-	registrySuffix = "_flows"
+	// A table's registry lists its flows, and beside it are the levels of their sources. A column would
+	// hide the registry from a source of 0.8.
+	registryName = "flows"
+	levelsName   = "levels"
 	// MaxNameBytes is the longest name of a table whose registry's name PostgreSQL does not cut.
-	MaxNameBytes = 63 - len(registrySuffix)
+	MaxNameBytes = 63 - len("_"+registryName)
 )
 
 //go:embed table.sql.tmpl
@@ -35,11 +38,12 @@ func IsDefault(schema, table string) bool {
 	return schema == "" && (table == "" || table == earlierName) || schema == defaultSchema && table == defaultName
 }
 
-// SQL returns one statement, which may be repeated, that creates a table and its registry of flows.
+// SQL returns one statement, which may be repeated, that creates a table and its registry of flows and levels.
 func SQL(schema, table string) string {
 	values := struct {
-		IsDefault               bool
-		Schema, Table, Registry string
+		IsDefault     bool
+		Schema, Table string
+		Registry      []struct{ Name, Columns string }
 	}{IsDefault: IsDefault(schema, table)}
 	if values.IsDefault {
 		schema, table = defaultSchema, defaultName
@@ -47,17 +51,22 @@ func SQL(schema, table string) string {
 	if schema != "" {
 		values.Schema = quoted("", schema)
 	}
-	values.Table, values.Registry = quoted(schema, table), registryOf(schema, table)
+	values.Table = quoted(schema, table)
+	values.Registry = []struct{ Name, Columns string }{
+		{beside(schema, table, registryName), "name text PRIMARY KEY"},
+		{beside(schema, table, levelsName), "flow text, level integer, PRIMARY KEY (flow, level)"},
+	}
 	var body strings.Builder
 	_ = template.Must(template.New("").Funcs(template.FuncMap{"literal": literal}).Parse(tableTemplate)).Execute(&body, values) // the fields exist
 	return doBlock(body.String()) + ";\n"
 }
 
-func registryOf(schema, table string) string {
+// beside returns the quoted name of a table that belongs to an outbox.
+func beside(schema, table, name string) string {
 	if schema == defaultSchema && table == defaultName {
-		return quoted(schema, "flows")
+		return quoted(schema, name)
 	}
-	return quoted(schema, table+registrySuffix)
+	return quoted(schema, table+"_"+name)
 }
 
 func quoted(schema, table string) string {
@@ -87,8 +96,10 @@ func doBlock(body string) string {
 
 // location is where a source's rows are. Its names are quoted.
 type location struct {
-	// registry is empty for a table of 0.7, which has none.
-	table, registry string
+	// registry is empty for a table of 0.7, and levels for one of 0.8.
+	table, registry, levels string
+	// mayRecordLevel says that the source has the rights that levels needs.
+	mayRecordLevel bool
 	// hidesDefault says that DefaultTable exists beside a table of 0.7 that was not moved.
 	hidesDefault bool
 }
@@ -104,6 +115,10 @@ const (
 		WHERE ev_class = named AND refobjid = moved) THEN moved ELSE named END`
 	// isRegistry is false for a table of the app that merely has the name.
 	isRegistry = `SELECT EXISTS (SELECT FROM pg_class JOIN pg_attribute ON attrelid = oid WHERE oid = to_regclass($1) AND relnatts = 1 AND attname = 'name')`
+	// selectLevels returns no row unless $1 is a table of levels, and otherwise whether the user may write to it.
+	selectLevels = `SELECT has_table_privilege(attrelid, 'SELECT') AND has_table_privilege(attrelid, 'INSERT')
+	FROM pg_attribute WHERE attrelid = to_regclass($1) AND (attnum, attname) IN ((1, 'flow'), (2, 'level')) GROUP BY attrelid HAVING count(*) = 2`
+	insertLevel = `INSERT INTO {levels} (flow, level) VALUES ($1, $2) ON CONFLICT DO NOTHING`
 
 	isRegistered = `SELECT EXISTS (SELECT FROM {registry} WHERE name = $1)`
 	// insertFlow also releases the flow's rows that other sources have set aside while it was not registered.
@@ -129,10 +144,16 @@ func (r *reader) locate(ctx context.Context) (l location, err error) {
 		return l, classify(err)
 	}
 	l.table, l.hidesDefault = quoted(schema, table), meansDefault && hasDefault && table == earlierName
-	err = r.pool.QueryRow(ctx, isRegistry, registryOf(schema, table)).Scan(&hasRegistry)
-	if hasRegistry {
-		l.registry = registryOf(schema, table)
+	registry, levels := beside(schema, table, registryName), beside(schema, table, levelsName)
+	if err := r.pool.QueryRow(ctx, isRegistry, registry).Scan(&hasRegistry); err != nil || !hasRegistry {
+		return l, classify(err)
 	}
+	l.registry = registry
+	err = r.pool.QueryRow(ctx, selectLevels, levels).Scan(&l.mayRecordLevel)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return l, nil
+	}
+	l.levels = levels
 	return l, classify(err)
 }
 
@@ -161,6 +182,15 @@ func (r *reader) register(ctx context.Context) error {
 	return classify(err)
 }
 
+// recordLevel lets the SDKs insert the rows that need the level of this source and its producer.
+func (r *reader) recordLevel(ctx context.Context) error {
+	if !r.mayRecordLevel || !r.settings.App || r.settings.Level == 0 {
+		return nil
+	}
+	_, err := r.pool.Exec(ctx, r.sql(insertLevel), r.flow, r.settings.Level)
+	return classify(err)
+}
+
 // warning says why the SDKs cannot insert rows for the flow, although the source reads.
 func (r *reader) warning() source.Trouble {
 	switch {
@@ -171,6 +201,11 @@ func (r *reader) warning() source.Trouble {
 		}
 	case r.registry != "" && !r.settings.App:
 		return source.Trouble{Cause: "the flow's producer is older than 0.8, so it cannot take the jobs of newer SDKs", Remedy: "update the flow's producers"}
+	case r.levels != "" && !r.mayRecordLevel:
+		return source.Trouble{
+			Cause:  "it cannot write to " + r.levels + ", so the SDKs cannot cancel or replace jobs in transactions",
+			Remedy: "grant the source's user SELECT and INSERT on that table",
+		}
 	}
 	return source.Trouble{}
 }
