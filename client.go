@@ -121,7 +121,7 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 	c.submitter = submitter{
 		to: c.endpoint, unique: c.jobs, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, flow), life: c.life, log: options.Logger,
-		maxReceipts: maxClientReceipts, batchTurn: semaphore.NewWeighted(1),
+		maxReceipts: maxClientReceipts, batchTurn: semaphore.NewWeighted(1), remote: true,
 	}
 	return c
 }

@@ -24,6 +24,9 @@ type Job struct {
 	Payload []byte
 	// Options say when the job runs. They are not set in a Delivery, whose Headers have them.
 	Options JobOptions
+	// Transactional says that all jobs with this Options.UniqueName go through an outbox, which keeps them in
+	// order. [InTx] takes a named job only with it, and a Client only without. A task sets it from its options.
+	Transactional bool
 }
 
 // ContentType is the media type of the payload, "" where the submitter gave none.

@@ -34,23 +34,32 @@ type Outbox struct {
 	Client *Client
 }
 
-// tables returns the names of the table and of its registry of flows.
-func (o Outbox) tables() (table, registry string) {
+// tables returns the names of the table, of its registry of flows, and of their sources' levels.
+func (o Outbox) tables() (table, registry, levels string) {
 	const schema = "workpulling_outbox"
 	switch o.Table {
 	case "", schema, schema + ".jobs":
-		return schema + ".jobs", schema + ".flows"
+		return schema + ".jobs", schema + ".flows", schema + ".levels"
 	}
-	return o.Table, o.Table + "_flows"
+	return o.Table, o.Table + "_flows", o.Table + "_levels"
 }
 
-// InTx returns a Submitter that inserts jobs into an outbox, and contacts only the database. A job runs if the
+// Tx is the result of [InTx]. The flow carries out the calls for one ID or UniqueName in their order, after the
+// commit. Lookup and WaitResult ask Outbox.Client.
+type Tx interface {
+	Replacer
+	// Cancel cancels a job of the flow's app. An unknown ID is no error, and the Cancellation is always empty.
+	Cancel(ctx context.Context, id, reason string) (Cancellation, error)
+}
+
+// InTx returns a Tx that inserts jobs into an outbox, and contacts only the database. A job runs if the
 // transaction commits, even if its flow is down until later. exec is the transaction's ExecContext in database/sql,
 // or its Exec in pgx. That of a *sql.DB or a pgxpool.Pool would commit the job at once, and is ErrInvalid.
 //
 // The job is the same as without a transaction, but its payload must be text, and its ID cannot begin with "|".
-// The receipt of a unique job has no ID, because the flow chooses the job after the commit.
-func InTx[R any](outbox Outbox, exec func(ctx context.Context, query string, args ...any) (R, error)) Submitter {
+// The receipt of a unique job has no ID, because the flow chooses the job after the commit. A UniqueName
+// needs TaskOptions.Transactional.
+func InTx[R any](outbox Outbox, exec func(ctx context.Context, query string, args ...any) (R, error)) Tx {
 	return txSubmitter{outbox: outbox, isPool: isPoolMethod(exec), exec: func(ctx context.Context, query string, args ...any) error {
 		_, err := exec(ctx, query, args...)
 		return err
@@ -69,41 +78,99 @@ type txSubmitter struct {
 	exec   func(ctx context.Context, query string, args ...any) error
 	// submitted is the job of a Handle, if its caller has chosen the ID.
 	submitted *Job
+	// replaced is the ID of a Handle from Replace.
+	replaced string
 }
 
 // outboxInsert fails at the id's cast unless a source has registered the flow. Only PostgreSQL has these
 // casts, so another database refuses it.
 const outboxInsert = `INSERT INTO %s (id, payload, content_type, key, attributes) VALUES (coalesce(` +
-	`(SELECT gen_random_uuid()::text FROM %s WHERE name = $1::text), ` +
+	`(SELECT gen_random_uuid()::text FROM %s WHERE name = $1::text%s), ` +
 	`'no JobSource reads this outbox for the flow ' || $1::text)::uuid, ` +
 	`$2::text, nullif($3, ''), nullif($4, ''), $5::text::jsonb)`
 
+// actionAttribute makes a row a cancellation or a replacement.
+const actionAttribute = "@action"
+
+var errNoOutboxClient = errors.New("workpulling: to read a job's result or status, set Outbox.Client")
+
 // Submit implements Submitter. It checks the job first, because a statement that fails aborts the transaction.
 func (s txSubmitter) Submit(ctx context.Context, job Job) (Receipt, error) {
-	if s.isPool {
-		return Receipt{}, fmt.Errorf("%w: a pool would write outside the transaction; give InTx the transaction's method", ErrInvalid)
-	}
-	reference := flowReference.FindStringSubmatch(s.outbox.Flow)
-	if reference == nil {
-		return Receipt{}, fmt.Errorf("%w: Outbox.Flow must be a flow's name, and is %q", ErrInvalid, s.outbox.Flow)
-	}
-	flow := reference[2]
 	job.ID = cmp.Or(job.ID, uuid.NewV7().String())
-	row, err := newOutboxRow(flow, job, time.Now()) //nolint:forbidigo // a delay counts from the call
+	row, err := newOutboxRow(job, time.Now()) //nolint:forbidigo // a delay counts from the call
 	if err != nil {
 		return Receipt{}, translated(err)
 	}
-	attributes, _ := json.Marshal(row.attributes) // strings always encode
-	table, registry := s.outbox.tables()
-	insert := fmt.Sprintf(outboxInsert, quoteTable(table), quoteTable(registry))
-	if err := s.exec(ctx, insert, flow, string(job.Payload), row.contentType, row.key, string(attributes)); err != nil {
-		return Receipt{}, fmt.Errorf("workpulling: inserting a job into %s: %w; this needs an open PostgreSQL transaction, "+
-			"and what `workpulling outbox %[3]s --sql` and `workpulling outbox %[3]s` print", table, err, flow)
+	if err := s.insert(ctx, row); err != nil {
+		return Receipt{}, err
 	}
 	if protocol.UniqueOf(row.attributes) != "" {
 		return Receipt{Verdict: Stored}, nil
 	}
 	return Receipt{ID: job.ID, Verdict: Stored}, nil
+}
+
+// Replace implements Replacer.
+func (s txSubmitter) Replace(ctx context.Context, job Job) (Receipt, error) {
+	if job.Options.isUnique() {
+		return Receipt{}, translated(errUniqueNeedsSubmit)
+	}
+	row, err := newOutboxRow(job, time.Now()) //nolint:forbidigo // a delay counts from the call
+	if err != nil {
+		return Receipt{}, translated(err)
+	}
+	row.attributes[actionAttribute] = "replace"
+	if err := s.insert(ctx, row); err != nil {
+		return Receipt{}, err
+	}
+	return Receipt{ID: job.ID, Verdict: Stored}, nil
+}
+
+// Cancel implements Tx.
+func (s txSubmitter) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
+	if err := protocol.CheckID("message id", id); err != nil {
+		return Cancellation{}, translated(err)
+	}
+	if strings.HasPrefix(id, jobid.Separator) && !jobid.IsHash(id) { // the source would not tell if the job is another's
+		return Cancellation{}, fmt.Errorf("%w: a transaction cannot cancel an ID that begins with %s; use a Client", ErrInvalid, jobid.Separator)
+	}
+	return Cancellation{}, s.insert(ctx, outboxRow{
+		payload:    strings.ReplaceAll(protocol.ClipReason(reason), "\x00", "?"),
+		attributes: map[string]string{jobid.KeyHeader: id, actionAttribute: "cancel"},
+	})
+}
+
+// Lookup implements Replacer.
+func (s txSubmitter) Lookup(ctx context.Context, id string) (JobStatus, error) {
+	if s.outbox.Client == nil {
+		return JobStatus{}, errNoOutboxClient
+	}
+	return s.outbox.Client.Lookup(ctx, id)
+}
+
+func (s txSubmitter) insert(ctx context.Context, row outboxRow) error {
+	if s.isPool {
+		return fmt.Errorf("%w: a pool would write outside the transaction; give InTx the transaction's method", ErrInvalid)
+	}
+	reference := flowReference.FindStringSubmatch(s.outbox.Flow)
+	if reference == nil {
+		return fmt.Errorf("%w: Outbox.Flow must be a flow's name, and is %q", ErrInvalid, s.outbox.Flow)
+	}
+	flow := reference[2]
+	row.attributes["workpulling-flow"] = flow
+	attributes, _ := json.Marshal(row.attributes) // strings always encode
+	table, registry, levels := s.outbox.tables()
+	levelCheck, needs := "", "an open PostgreSQL transaction"
+	if row.attributes[actionAttribute] != "" {
+		levelCheck = fmt.Sprintf(" AND name IN (SELECT flow FROM %s WHERE level >= %d)", quoteTable(levels), protocol.OutboxActionLevel)
+		needs = "a source and a producer of 0.9 or later, " + needs
+	}
+	insert := fmt.Sprintf(outboxInsert, quoteTable(table), quoteTable(registry), levelCheck)
+	if err := s.exec(ctx, insert, flow, row.payload, row.contentType, row.key, string(attributes)); err != nil {
+		return fmt.Errorf("workpulling: inserting a row into %s: %w; this needs %s, "+
+			"and what `workpulling outbox %[4]s --sql` and `workpulling outbox %[4]s` print", table, err, needs, flow)
+	}
+	return nil
 }
 
 func quoteTable(name string) string {
@@ -112,6 +179,10 @@ func quoteTable(name string) string {
 
 // WaitResult implements Submitter.
 func (s txSubmitter) WaitResult(ctx context.Context, id string) (Output, error) {
+	if id != "" && id == s.replaced {
+		return Output{}, fmt.Errorf("%w: a replacement in a transaction cannot be awaited, because the flow has the earlier job "+
+			"until it reads the row; to follow the job, replace it without a transaction", ErrInvalid)
+	}
 	output, err := s.awaitResult(ctx, id)
 	if err != nil || s.submitted == nil || s.submitted.ID != id {
 		return output, err
@@ -131,7 +202,7 @@ func (s txSubmitter) awaitResult(ctx context.Context, id string) (Output, error)
 			"after the commit; to follow the job, submit it without a transaction", ErrInvalid)
 	}
 	if s.outbox.Client == nil {
-		return Output{}, errors.New("workpulling: to read a result, set Outbox.Client")
+		return Output{}, errNoOutboxClient
 	}
 	if s.outbox.Client.forbidsWait(ctx) {
 		output, err := s.outbox.Client.WaitResult(ctx, id)
@@ -166,13 +237,13 @@ func awaitOutboxJob(ctx context.Context, client Submitter, id string) (Output, e
 	}
 }
 
-// outboxRow is a job in an outbox, without its payload.
+// outboxRow is a job or a cancellation in an outbox.
 type outboxRow struct {
-	contentType, key string
-	attributes       map[string]string
+	contentType, key, payload string
+	attributes                map[string]string
 }
 
-func newOutboxRow(flow string, job Job, now time.Time) (outboxRow, error) {
+func newOutboxRow(job Job, now time.Time) (outboxRow, error) {
 	if strings.HasPrefix(job.ID, jobid.Separator) {
 		return outboxRow{}, fmt.Errorf("%w: the ID of a job in a transaction cannot begin with %s", protocol.ErrInvalid, jobid.Separator)
 	}
@@ -184,6 +255,10 @@ func newOutboxRow(flow string, job Job, now time.Time) (outboxRow, error) {
 	if job.Options.Unique && protocol.UniqueOf(headers) == "" {
 		headers[protocol.HeaderUnique] = "true"
 	}
+	if strings.HasPrefix(protocol.UniqueOf(headers), protocol.UniqueNamePrefix) && !job.Transactional {
+		return outboxRow{}, fmt.Errorf("%w: a direct call with this UniqueName could overtake the one in the transaction; "+
+			"set Transactional in the TaskOptions, or in a Job without a task", protocol.ErrInvalid)
+	}
 	wire := protocol.Job{MessageID: job.ID, Headers: headers, Payload: job.Payload}
 	if err := wire.Validate(protocol.MaxPayloadBytes); err != nil {
 		return outboxRow{}, err
@@ -191,14 +266,13 @@ func newOutboxRow(flow string, job Job, now time.Time) (outboxRow, error) {
 	if err := fixTimes(headers, now); err != nil {
 		return outboxRow{}, err
 	}
-	row := outboxRow{contentType: headers[protocol.HeaderContentType], key: headers[protocol.HeaderKey], attributes: headers}
+	row := outboxRow{contentType: headers[protocol.HeaderContentType], key: headers[protocol.HeaderKey], payload: string(job.Payload), attributes: headers}
 	delete(headers, protocol.HeaderContentType)
 	delete(headers, protocol.HeaderKey)
 	if unique := headers[protocol.HeaderUnique]; unique != "" {
 		headers[protocol.HeaderUnique] = url.PathEscape(unique) // the source reads it like an HTTP header
 	}
-	headers["workpulling-flow"] = flow
-	headers["workpulling-id"] = job.ID
+	headers[jobid.KeyHeader] = job.ID
 	return row, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +38,7 @@ func TestOutboxRowHasTheIDAndTimes(t *testing.T) {
 			Job{Headers: map[string]string{"ce-type": "a", "ce-workpullingdelay": "60"}},
 			map[string]string{"ce-type": "a", "workpulling-not-before": "2030-01-02T03:01:00Z"},
 		},
-		"unique name": {Job{Options: JobOptions{UniqueName: "%41"}}, map[string]string{"workpulling-unique": "name=%2541"}},
+		"unique name": {Job{Options: JobOptions{UniqueName: "%41"}, Transactional: true}, map[string]string{"workpulling-unique": "name=%2541"}},
 		"no delay":    {Job{Headers: map[string]string{"workpulling-delay": "0"}}, map[string]string{}},
 		"unique": {
 			Job{Options: JobOptions{Unique: true, Delay: time.Second}},
@@ -49,9 +48,9 @@ func TestOutboxRowHasTheIDAndTimes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c.job.ID = "order é"
 			c.job.Payload = []byte("1")
-			row, err := newOutboxRow("shop", c.job, now)
+			row, err := newOutboxRow(c.job, now)
 			wantError(t, err, nil)
-			maps.Copy(c.want, map[string]string{"workpulling-flow": "shop", "workpulling-id": "order é"})
+			c.want["workpulling-id"] = "order é"
 			equal(t, row.attributes, c.want)
 			equal(t, row.key, c.job.Options.Key)
 		})
@@ -84,6 +83,9 @@ func TestInvalidJobLeavesTheTransactionAlone(t *testing.T) {
 		"no flow":             {"", Job{Payload: text}},
 		"expiring unique job": {"shop", Job{Payload: text, Options: JobOptions{Unique: true, ExpiresIn: time.Hour}}},
 		"full ID":             {"shop", Job{ID: "|a|b", Payload: text}},
+		"name on two routes":  {"shop", Job{Payload: text, Options: JobOptions{UniqueName: "a"}}},
+		"name in a header":    {"shop", Job{Payload: text, Headers: map[string]string{"ce-workpullingunique": "name=a"}}},
+		"action in a header":  {"shop", Job{Payload: text, Headers: map[string]string{actionAttribute: "cancel"}}},
 		"priority":            {"shop", Job{Payload: text, Options: JobOptions{Priority: "urgent"}}},
 		"NUL in a key":        {"shop", Job{Payload: text, Options: JobOptions{Key: "a\x00"}}},
 		"NUL":                 {"shop", Job{Payload: []byte{0}}},
@@ -97,6 +99,40 @@ func TestInvalidJobLeavesTheTransactionAlone(t *testing.T) {
 			equal(t, len(tx.queries), 0)
 		})
 	}
+}
+
+func TestTransactionalTaskHasOneRouteForItsNames(t *testing.T) {
+	index, named := NewTask[int, int]("index", nil, TaskOptions{Transactional: true}), JobOptions{UniqueName: "article-7"}
+	_, err := index.Submit(t.Context(), InTx(Outbox{Flow: "shop"}, new(statements).Exec), 7, named)
+	wantError(t, err, nil)
+
+	job, err := index.Job(7, named)
+	wantError(t, err, nil)
+	_, err = (&submitter{remote: true}).submitUnique(t.Context(), job)
+	wantError(t, err, ErrInvalid)
+	equal(t, strings.Contains(err.Error(), "needs InTx"), true)
+}
+
+func TestOnlyAnActionNeedsTheSourcesLevel(t *testing.T) {
+	var executed statements
+	tx, remind := InTx(Outbox{Flow: "shop"}, executed.Exec), NewTask[int, int]("remind", nil).WithID("remind-17")
+	_, err := remind.Submit(t.Context(), tx, 17)
+	wantError(t, err, nil)
+	handle, err := remind.Replace(t.Context(), tx, 17)
+	wantError(t, err, nil)
+	_, err = handle.Result(t.Context())
+	wantError(t, err, ErrInvalid)
+	_, err = tx.Cancel(t.Context(), handle.ID, "paid")
+	wantError(t, err, nil)
+	for _, id := range []string{"", "|ana|17"} {
+		_, err = tx.Cancel(t.Context(), id, "")
+		wantError(t, err, ErrInvalid)
+	}
+	var checksLevel []bool
+	for _, query := range executed.queries {
+		checksLevel = append(checksLevel, strings.Contains(query, `"workpulling_outbox"."levels" WHERE level >= 2`))
+	}
+	equal(t, checksLevel, []bool{false, true, true})
 }
 
 func TestFailedInsertNamesTheTableAndTheRemedy(t *testing.T) {

@@ -170,6 +170,8 @@ type submitter struct {
 	warnedAsync atomic.Bool
 	// takesNames is set once the producer is known to support JobOptions.UniqueName.
 	takesNames atomic.Bool
+	// remote is set in a Client. No source reads an outbox for a Producer, which may stand in for InTx in a test.
+	remote bool
 
 	connection connection // stays empty in a Producer
 

@@ -22,6 +22,8 @@ type Task[In, Out any] struct {
 	function func(context.Context, In) (Out, error)
 	limits   delivery.TaskLimits
 	declared protocol.Task
+
+	transactional bool
 }
 
 // TaskOptions are a task's limits. Zero keeps the flow's or worker's value. Durations are 1 ms to 24 h.
@@ -43,6 +45,9 @@ type TaskOptions struct {
 	// OnFailure runs once for each job that becomes a dead letter, also after a timeout, a crash or an expiry. It gets the
 	// job's input, so it must take the same type, json.RawMessage or any. [CurrentJob] has the [JobFailure].
 	OnFailure AnyTask
+	// Transactional lets a call with a UniqueName use [InTx], and makes it ErrInvalid with a Client, where it
+	// could overtake the call of an earlier transaction.
+	Transactional bool
 }
 
 // NewTask defines a task, whose function ends its job as a [Handler] does. A program that only submits
@@ -64,7 +69,7 @@ func NewTask[In, Out any](name string, function func(context.Context, In) (Out, 
 	if err != nil {
 		panic("workpulling: " + err.Error())
 	}
-	return Task[In, Out]{name: name, function: function, declared: declared, limits: delivery.TaskLimits{
+	return Task[In, Out]{name: name, function: function, declared: declared, transactional: o.Transactional, limits: delivery.TaskLimits{
 		MaxAttempts: int32(min(o.Attempts, maxAttempts)), Timeout: o.Timeout, Backoff: protocol.Backoff{Initial: o.InitialBackoff, Max: o.MaxBackoff},
 	}}
 }
@@ -105,7 +110,7 @@ func (t Task[In, Out]) Job(in In, options ...JobOptions) (Job, error) {
 		t.id = uuid.NewV7().String() // IDs that rise with the time share the pages of a queue's index
 	}
 	headers := map[string]string{cloudevents.TypeHeader: t.name, protocol.HeaderContentType: jsonType}
-	return Job{ID: t.id, Headers: headers, Payload: payload, Options: optional(options)}, nil
+	return Job{ID: t.id, Headers: headers, Payload: payload, Options: optional(options), Transactional: t.transactional}, nil
 }
 
 // AnyTask is a [Task] with any input and result.

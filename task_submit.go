@@ -40,7 +40,7 @@ func (t Task[In, Out]) Submit(ctx context.Context, to Submitter, in In, options 
 	return Handle[Out]{ID: job.ID, Client: to}, err
 }
 
-// Replacer is a *Client, a *Producer, or a test's replacement for them.
+// Replacer is a *Client, a *Producer, the result of [InTx], or a test's replacement for them.
 type Replacer interface {
 	Submitter
 	Replace(ctx context.Context, job Job) (Receipt, error)
@@ -49,6 +49,8 @@ type Replacer interface {
 
 // Replace is Submit, but takes the place of the job with the ID of WithID if that waits, was cancelled or is a
 // dead letter. A job that has succeeded or that a worker has is ErrConflict. A job that may have run before can repeat its call.
+//
+// With [InTx], the flow sets the row aside instead, and the handle has no Result.
 func (t Task[In, Out]) Replace(ctx context.Context, to Replacer, in In, options ...JobOptions) (Handle[Out], error) {
 	handle := Handle[Out]{ID: t.id, Client: to}
 	if t.id == "" {
@@ -59,6 +61,10 @@ func (t Task[In, Out]) Replace(ctx context.Context, to Replacer, in In, options 
 		return handle, err
 	}
 	receipt, err := to.Replace(ctx, job)
+	if tx, inTx := to.(txSubmitter); inTx {
+		tx.replaced = job.ID
+		handle.Client = tx
+	}
 	if err != nil || receipt.Verdict == Stored || callerHasRunBefore(ctx) {
 		return handle, err
 	}

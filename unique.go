@@ -40,6 +40,10 @@ func (s *submitter) checkUniqueName(ctx context.Context, name string) error {
 // submitUnique uses a call of its own, because the stream stores every job without merging.
 func (s *submitter) submitUnique(ctx context.Context, job Job) (Receipt, error) {
 	if name := job.Options.UniqueName; name != "" {
+		if job.Transactional && s.remote {
+			return Receipt{}, fmt.Errorf("%w: the task is Transactional, so a call with a UniqueName needs InTx; "+
+				"a direct one could overtake the call of an earlier transaction", ErrInvalid)
+		}
 		if err := s.checkUniqueName(ctx, name); err != nil {
 			return Receipt{}, err
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/internal/testkit/runtest"
 )
 
@@ -47,7 +48,7 @@ stringData: {url: %q}
 
 // transaction is an open transaction of either driver.
 type transaction struct {
-	workpulling.Submitter
+	workpulling.Tx
 
 	commit, rollback func() error
 }
@@ -56,9 +57,9 @@ func beginPgx(t *testing.T, url string, outbox workpulling.Outbox) transaction {
 	tx, err := connect(t, url).Begin(t.Context())
 	must(t, err)
 	return transaction{
-		Submitter: workpulling.InTx(outbox, tx.Exec),
-		commit:    func() error { return tx.Commit(t.Context()) },
-		rollback:  func() error { return tx.Rollback(t.Context()) },
+		Tx:       workpulling.InTx(outbox, tx.Exec),
+		commit:   func() error { return tx.Commit(t.Context()) },
+		rollback: func() error { return tx.Rollback(t.Context()) },
 	}
 }
 
@@ -70,7 +71,7 @@ func beginSQL(t *testing.T, url string, outbox workpulling.Outbox) transaction {
 	t.Cleanup(func() { must(t, db.Close()) })
 	tx, err := db.BeginTx(t.Context(), nil)
 	must(t, err)
-	return transaction{Submitter: workpulling.InTx(outbox, tx.ExecContext), commit: tx.Commit, rollback: tx.Rollback}
+	return transaction{Tx: workpulling.InTx(outbox, tx.ExecContext), commit: tx.Commit, rollback: tx.Rollback}
 }
 
 func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
@@ -83,9 +84,9 @@ func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
 	must(t, err)
 	defer client.Close()
 	outbox := workpulling.Outbox{Flow: "shop", Table: "public." + tableName, Client: client}
-	echo := workpulling.NewTask[string, string]("echo", nil)
+	echo := workpulling.NewTask[string, string]("echo", nil, workpulling.TaskOptions{Transactional: true})
 	submit := func(tx transaction, task workpulling.Task[string, string], text string, o workpulling.JobOptions) workpulling.Handle[string] {
-		handle, err := task.Submit(ctx, tx.Submitter, text, o)
+		handle, err := task.Submit(ctx, tx.Tx, text, o)
 		must(t, err)
 		return handle
 	}
@@ -139,8 +140,26 @@ func TestPostgreSQLOutboxRunsTheCommittedTasks(t *testing.T) {
 	must(t, tx.rollback())
 	_, err = echo.WithID("order-17").Submit(ctx, client, "same")
 	must(t, err)
-	_, err = echo.Submit(ctx, client, "direct", unique)
+	if _, err = echo.Submit(ctx, client, "direct", unique); !errors.Is(err, workpulling.ErrInvalid) {
+		t.Errorf("a direct call of a transactional name: %v", err)
+	}
+	_, err = workpulling.NewTask[string, string]("echo", nil).Submit(ctx, client, "of another program", unique)
 	must(t, err)
+	for driver, begin := range map[string]func(*testing.T, string, workpulling.Outbox) transaction{"pgx": beginPgx, "sql": beginSQL} {
+		tx = begin(t, url, outbox)
+		_, err = tx.Cancel(ctx, delayed[0], "rolled back")
+		must(t, err)
+		must(t, tx.rollback())
+
+		tx = begin(t, url, outbox)
+		reminder := submit(tx, echo.WithID(driver), "reminder", workpulling.JobOptions{Delay: time.Hour})
+		_, err = tx.Cancel(ctx, reminder.ID, "it's paid\x00")
+		must(t, err)
+		_, err = echo.WithID(driver).Replace(ctx, tx, "replaced")
+		must(t, err)
+		must(t, tx.commit())
+		testkit.EventuallySucceeds(t, func() error { _, err := client.Result(ctx, driver); return err })
+	}
 	counts, err := client.Counts(ctx, "echo")
 	must(t, err)
 	if want := int64(len(delayed) + 1); counts.Scheduled != want {
