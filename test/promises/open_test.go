@@ -29,9 +29,6 @@ var open = []string{
 	// An edit whose write lost its answer is reported as refused.
 	"An acknowledged call is stored, and a refused call is not.",
 
-	// The outbox.
-	"A committed row becomes a job, or is set aside.",
-
 	// Retention.
 	"Large results do not make the flow forget an id.",
 }

@@ -148,7 +148,7 @@ func (g grants) Report(stream grpc.BidiStreamingServer[pb.SourceReport, pb.Sourc
 		if _, err := stream.Recv(); err != nil {
 			return err
 		}
-		if err := stream.Send(&pb.SourceGrant{Active: true, App: true, Strict: g.strict, Room: 1000, MaxPayloadBytes: 1 << 20}); err != nil {
+		if err := stream.Send(&pb.SourceGrant{Active: true, App: true, Strict: g.strict, Room: 1000, MaxPayloadBytes: 1 << 20, Level: protocol.Level}); err != nil {
 			return err
 		}
 	}

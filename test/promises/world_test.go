@@ -46,8 +46,9 @@ type world struct {
 	stopProducer func()
 	workers      []*worker
 	// outbox is nil unless the backend has one.
-	outbox  *outboxTable
-	batches []*batch
+	outbox      *outboxTable
+	rowOutcomes []rowOutcome
+	batches     []*batch
 
 	// ending lets every handler succeed at once.
 	ending atomic.Bool
