@@ -1,11 +1,12 @@
 // Serves the task of test/sdk/node_transaction_test.go, or submits it in transactions of node-postgres.
 
 import assert from "node:assert/strict";
+import { setTimeout } from "node:timers/promises";
 import { context, propagation, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import pg from "pg";
-import { App, type AppOptions, currentJob, type Task } from "workpulling";
+import { App, type AppOptions, Client, currentJob, type Task } from "workpulling";
 
 const TEXT = "100% größer 📦 ' \" \\ $1 \0 \ud800";
 const KEY = "kunde é/%41";
@@ -13,12 +14,20 @@ const SPAN = { traceId: "0af7651916cd43dd8448eb211c80319c", spanId: "b7ad6b71692
 
 function shop(options?: AppOptions): { app: App; confirm: Task<string, { text: string; id?: string }> } {
   const app = new App("shop", options);
-  const confirm = app.task("bestätigen 100%", (text: string) => {
-    const job = currentJob();
-    const traceId = job?.headers.traceparent?.split("-")[1];
-    return { text, id: job?.id, key: job?.key, priority: job?.headers["workpulling-priority"], traceId };
-  });
+  const confirm = app.task(
+    "bestätigen 100%",
+    (text: string) => {
+      const job = currentJob();
+      const traceId = job?.headers.traceparent?.split("-")[1];
+      return { text, id: job?.id, key: job?.key, priority: job?.headers["workpulling-priority"], traceId };
+    },
+    { transactional: true },
+  );
   return { app, confirm };
+}
+
+async function awaitEmptyOutbox(database: pg.PoolClient): Promise<void> {
+  while ((await database.query("SELECT FROM workpulling_outbox.jobs")).rowCount) await setTimeout(10);
 }
 
 async function submit(connectionString?: string): Promise<void> {
@@ -61,11 +70,25 @@ async function submit(connectionString?: string): Promise<void> {
   assert.equal((await last.result()).id, last.id);
   assert.equal((await order.submit(TEXT, { transaction: false })).id, job.id);
   assert.equal((await confirm.submit("last", { id: "|like|a full id" })).id, last.id);
-  const merged = await unique.submit("third");
+  await assert.rejects(unique.submit("direct"), { name: "TypeError", message: /is transactional/ });
+  await awaitEmptyOutbox(transaction);
+  const ofAnotherProgram = new Client("shop", { socket: "workpulling-data/run/intake.sock" });
+  const merged = await ofAnotherProgram.submit("third", { type: "bestätigen 100%", unique: "é %41", delay: 3600 });
   for (const waiting of [delayed, dated]) assert.equal((await waiting.status()).phase, "scheduled");
   await assert.rejects(rolledBack.result({ timeout: 0.2 }), { name: "NotFinished", message: /rolled back/ });
   const ids = await Array.fromAsync(app.client.jobs(), ({ id }) => id);
   assert.deepEqual(ids.sort(), [delayed.id, dated.id, job.id, last.id, merged.id].sort());
+
+  await transaction.query("BEGIN");
+  await delayed.cancel({ transaction });
+  await transaction.query("ROLLBACK");
+  await transaction.query("BEGIN");
+  for (const id of [dated.id, merged.id, "unknown"]) await confirm.job(id).cancel({ transaction });
+  await confirm.submit("replaced", { transaction, id: dated.id, replace: true });
+  await transaction.query("COMMIT");
+  await awaitEmptyOutbox(transaction);
+  assert.deepEqual([(await delayed.status()).phase, (await merged.status()).state], ["scheduled", "cancelled"]);
+  assert.equal((await confirm.job(dated.id).result()).text, "replaced");
 
   const reused = await order.submit("same id, other input");
   await assert.rejects(reused.result(), { name: "IdReused" });

@@ -6,7 +6,7 @@ import types
 
 import pytest
 
-from workpulling import App, Client, InvalidRequest, current_job
+from workpulling import App, Client, InvalidRequest, NotFound, current_job
 from workpulling.testing import capture, run_job
 
 NOW = datetime.datetime.now(datetime.UTC)
@@ -16,7 +16,7 @@ app = App("shop")
 connection = object()
 
 
-@app.task
+@app.task(transactional=True)
 def confirm(order: int) -> tuple[int, str | None]:
     return order, current_job().key
 
@@ -26,7 +26,7 @@ def place(order: int) -> None:
     confirm.options(transaction=connection).submit(order)
 
 
-@pytest.mark.parametrize("options", [{"replace": True}, {"batch": "b"}, {"timeout": 2}])
+@pytest.mark.parametrize("options", [{"batch": "b"}, {"timeout": 2}])
 def test_options_that_need_the_flow_are_refused(options):
     with pytest.raises(TypeError, match=f"transaction cannot be combined with {min(options)}"):
         confirm.options(transaction=connection, **options).submit(1)
@@ -70,7 +70,7 @@ def test_only_submit_takes_a_transaction(method):
 )
 def test_a_job_that_the_flow_would_refuse_is_not_inserted(options):
     with pytest.raises(InvalidRequest, match=next(iter(options))):
-        Client("shop").submit(1, transaction=connection, **options)
+        Client("shop", transaction=connection).submit(1, **options)
 
 
 @pytest.mark.parametrize("payload", [b"\xff", "a\0", b""])
@@ -91,11 +91,78 @@ def test_a_capture_records_the_job_without_the_database(caplog):
         assert confirm.job("order-1").result() == (1, "é")
 
 
-def test_a_capture_revives_no_cancelled_job():
+def test_a_capture_revives_a_cancelled_job_only_with_replace(caplog):
     task = confirm.options(transaction=connection, id="order-1")
     with capture(app) as jobs:
         assert task.submit(1).cancel()
         assert (task.submit(1).status().state, jobs.run()) == ("cancelled", [])
+        assert "row aside" in caplog.text
+        handle = task.options(replace=True).submit(2)
+        assert [outcome.result for outcome in jobs.run()] == [(2, None)]
+        for wait in (handle.result, handle.wait):
+            with pytest.raises(InvalidRequest, match="cannot be awaited"):
+                wait()
+
+
+def test_a_capture_takes_a_cancellation_in_a_transaction():
+    task = confirm.options(transaction=connection)
+    with capture(app) as jobs:
+        first, second = task.submit(1), task.submit(2)
+        assert task.job(first.id).cancel()
+        assert asyncio.run(confirm.ajob(second.id).cancel(transaction=connection))
+        assert task.job("unknown").cancel()
+        assert jobs.run() == []
+        with pytest.raises(NotFound):
+            task.job("unknown").cancel(transaction=False)
+
+
+@pytest.mark.parametrize("id", ["|ana|17", "||failure|1.1"])
+def test_a_transaction_takes_no_full_id(id):
+    task = confirm.options(transaction=connection)
+    for call in (task.job(id).cancel, lambda: task.options(id=id, replace=True).submit(1)):
+        with pytest.raises(InvalidRequest, match="pass transaction=False"):
+            call()
+
+
+@pytest.mark.parametrize(
+    ("default", "transactional", "options", "route"),
+    [
+        (None, None, {}, "direct"),
+        (None, None, {"transaction": connection}, "declare the task with transactional=True"),
+        (None, None, {"transaction": connection, "unique": True}, "row"),
+        (None, True, {"transaction": connection}, "row"),
+        (None, True, {}, "pass a connection"),
+        (None, True, {"unique": True}, "direct"),
+        (connection, None, {}, "row"),
+        (connection, None, {"transaction": False}, "pass a connection"),
+        (lambda: None, None, {}, "pass a connection"),
+        (connection, False, {}, "declare the task with transactional=True"),
+        (connection, False, {"transaction": False}, "direct"),
+    ],
+)
+def test_a_unique_name_has_one_route(default, transactional, options, route):
+    shop = App("shop", transaction=default)
+    task = shop.task(lambda: None, name="a", transactional=transactional)
+    options = {"unique": "name"} | options
+    calls = [
+        task.options(**options).submit,
+        lambda: asyncio.run(task.options(**options).asubmit()),
+        lambda: shop.client.submit({}, type="a", **options),
+    ]
+    with capture(shop):
+        for call in calls:
+            if route in ("row", "direct"):
+                assert call()._from_outbox == (route == "row")
+            else:
+                with pytest.raises(TypeError, match=route):
+                    call()
+
+
+def test_a_captured_job_can_submit_a_transactional_name():
+    shop = App("shop", transaction=lambda: None)
+    index = shop.task(lambda: None, name="index")
+    parent = shop.task(lambda: index.options(unique="a").submit() and None, name="parent")
+    assert [job.type for job in run_job(parent, {}).submitted] == ["index"]
 
 
 def test_unique_calls_merge_and_have_no_handle():
@@ -112,7 +179,6 @@ def test_unique_calls_merge_and_have_no_handle():
 
 
 EXCLUDED = {
-    "replace": lambda task, client, **options: task.options(id="a", replace=True, **options).submit(1),
     "timeout": lambda task, client, **options: asyncio.run(task.options(timeout=9, **options).asubmit(1)),
     "batch": lambda task, client, **options: task.options(**options).batch([1], then=task.prepare(2)),
     "map": lambda task, client, **options: list(task.options(**options).map([1])),

@@ -56,7 +56,7 @@ TEXT = "100% größer %s %(id)s :key $1 '\"\\ 📦"
 app = App("shop", retry_for=0.1)
 
 
-@app.task
+@app.task(transactional=True)
 def confirm(text: str) -> dict[str, str | None]:
     job = current_job()
     return {"text": text, "key": job.key} | {name: job.headers.get(name) for name in HEADERS}
@@ -336,11 +336,12 @@ def test_a_handle_never_returns_the_result_of_another_call(run, connection):
 
 
 def await_empty_outbox(connection):
-    """Returns once the source has read all rows, because it has read a later one."""
-    last = confirm.options(transaction=connection).submit("last")
+    """Commits, and returns once the source has deleted all rows."""
     connection.commit()
-    last.wait(TIMEOUT)
-    assert not connection.execute("SELECT error FROM workpulling_outbox.jobs WHERE error IS NOT NULL").fetchall()
+    deadline = time.monotonic() + TIMEOUT
+    while errors := connection.execute("SELECT error FROM workpulling_outbox.jobs").fetchall():
+        assert set(errors) == {(None,)} and time.monotonic() < deadline
+        time.sleep(0.01)
     connection.commit()
 
 
@@ -348,12 +349,69 @@ def await_empty_outbox(connection):
 def test_unique_calls_merge_with_and_without_a_transaction(run, connection, unique):
     await_empty_outbox(connection)
     task = confirm.options(unique=unique, delay=3600, key="unique")
-    direct = task.submit("a")
+    direct = Client("shop").submit({"text": "a"}, type="confirm", **task._options)
     for _ in range(3):
         task.options(transaction=connection).submit("a")
     await_empty_outbox(connection)
     assert [job.id for job in app.client.jobs(key="unique", state="scheduled")] == [direct.id]
     assert direct.cancel()
+
+
+def test_a_cancellation_and_a_replacement_follow_the_transaction(run, connection, kind):
+    transaction, begin, _ = kind
+    task = confirm.options(transaction=transaction)
+    with begin():
+        kept, cancelled, replaced = (task.options(delay=3600).submit(TEXT) for _ in range(3))
+    with contextlib.suppress(Rollback), begin():
+        kept.cancel(transaction=transaction)
+        task.options(id=kept.id, replace=True).submit("rolled back")
+        raise Rollback
+    with begin():
+        assert all(task.job(id).cancel() for id in (cancelled.id, replaced.id, "unknown"))
+        task.options(id=replaced.id, replace=True).submit("replaced")
+    await_empty_outbox(connection)
+    assert confirm.job(replaced.id).result(TIMEOUT)["text"] == "replaced"
+    assert [kept.status().phase, cancelled.status().state] == ["scheduled", "cancelled"]
+
+
+@pytest.mark.parametrize("library", ["psycopg", "Session"])
+def test_async_code_cancels_in_its_default_transaction(run, url, connection, library):
+    async def main():
+        engine = engine_of(url, create=asqlalchemy.create_async_engine)
+        opened = (
+            await psycopg.AsyncConnection.connect(url) if library == "psycopg" else asqlalchemy.AsyncSession(engine)
+        )
+        async with opened.transaction() if library == "psycopg" else opened.begin():
+            handle = await with_default(opened).options(delay=3600).asubmit("a")
+            await handle.cancel()
+        with pytest.raises(TypeError, match="has written nothing"):
+            await handle.cancel()
+        await opened.close()
+        return handle.id
+
+    id = asyncio.run(main())
+    await_empty_outbox(connection)
+    assert confirm.job(id).status().state == "cancelled"
+
+
+@pytest.mark.parametrize(("change", "fault"), [("SELECT 1", "JobSource of 0.9"), ("DROP TABLE old_levels", "levels")])
+def test_a_source_of_an_earlier_release_gets_no_cancellation(connection, change, fault):
+    connection.execute("DROP TABLE IF EXISTS old, old_flows, old_levels")
+    create_outbox(connection, "old", "shop")
+    connection.execute(change)
+    handle = Client("shop", outbox="old").submit(1, transaction=connection)
+    with pytest.raises(ConfigurationError, match=f"{fault}.*`workpulling outbox shop --sql`"):
+        handle.cancel(transaction=connection)
+
+
+def test_a_job_sends_a_unique_name_as_a_row_or_not_at_all(run, connection, kind, request):
+    task = with_default(lambda: kind[0]).options(unique=request.node.name, key=request.node.name)
+    error = run_job(App("shop").task(lambda: task.submit("a") and None, name="parent"), {}).error
+    if request.node.callspec.id.startswith(("psycopg2", "SQLAlchemy", "Flask")):  # nothing would commit the row
+        assert "the task is transactional" in str(error)
+    else:
+        await_empty_outbox(connection)
+        assert (error, len(list(app.client.jobs(key=request.node.name)))) == (None, 1)
 
 
 def test_a_delay_counts_from_the_call(connection):

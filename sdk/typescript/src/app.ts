@@ -16,6 +16,7 @@ import {
   flowOf,
   isPrintable,
   JobHandle,
+  outboxes,
   submit,
   SUBMIT_OPTIONS,
 } from "./client.js";
@@ -48,6 +49,11 @@ export interface TaskOptions<Input = unknown> extends LimitOptions {
    * or a crash. There, currentJob().failure has the dead letter's id and reason.
    */
   onFailure?: NoInfer<((input: Input) => unknown) | (() => unknown)> & Pick<Task, "job">;
+  /**
+   * Sends each call with a unique name through the outbox, so that none overtakes another. Without it, such a call
+   * cannot be in a transaction. The default is whether the App has a default transaction.
+   */
+  transactional?: boolean;
 }
 
 type RequiredMember<Input> = [Input] extends [readonly unknown[] | string | number | boolean]
@@ -208,6 +214,7 @@ export class App implements Worker {
       "per",
       "rate",
       "onFailure",
+      "transactional",
     ]);
     const { schema, per } = options;
     if (!isPrintable(name) || name === DEFAULT_TYPE) {
@@ -235,6 +242,8 @@ export class App implements Worker {
         return handler(input);
       },
     });
+    for (const outbox of [this.#outbox, outboxes.get(this.client)])
+      outbox?.transactional.set(name, options.transactional);
     this.#worker.announcer.isDue = true;
     const encode: TaskParts["encode"] = (input) => encodeInput(name, input, schema, per);
     return this.#bind(handler, { app: this, type: name, encode, schema }, {});
@@ -280,7 +289,10 @@ export class App implements Worker {
         checkOptions("options", options, TASK_OPTIONS);
         return this.#bind(handler, { ...parts, hasOptions: true }, merge(options));
       },
-      job: (id) => new JobHandle(id, this.#flow),
+      job: (id) => {
+        const ofTask = "transaction" in defaults ? { transaction: defaults.transaction } : {};
+        return new JobHandle(id, this.#flow, this.#outbox, undefined, ofTask);
+      },
     };
     return Object.assign((input: Input) => handler(input), methods, { [TASK]: parts });
   }

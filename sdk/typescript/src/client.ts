@@ -44,6 +44,7 @@ import { countJobs, type JobCounts, type JobFilter, listJobs, type RetryFilter, 
 import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import {
+  cancellationOf,
   checkSchedule,
   type OptOut,
   Outbox,
@@ -86,18 +87,33 @@ const notArrived = (id: string): string =>
   "its transaction may be open or rolled back, its row may wait in the outbox, or it ended long ago; " +
   "`workpulling status` shows the flow's source";
 
-/** A submitted job. Until the flow has taken the job of a transaction, status, cancel and retry throw NotFound. */
+export interface CancelOptions extends CallOptions {
+  /**
+   * That of submit, with the same default. The call then only inserts a row, and returns true. The job is cancelled
+   * after the commit, and an unknown id is no error.
+   */
+  transaction?: Transaction | false;
+}
+
+/** A submitted job. Until the flow has taken the job of a transaction, the calls that ask the flow throw NotFound. */
 export class JobHandle<Result = unknown> {
   readonly #flow: Flow;
+  readonly #outbox: Outbox;
+  /** The option of the task whose method job has made the handle. */
+  readonly #defaults: Pick<CancelOptions, "transaction">;
   /** The submission, if it was made in a transaction. */
   readonly #inserted?: Submission;
 
   constructor(
     readonly id: string,
     flow: Flow,
+    outbox: Outbox,
     inserted?: Submission,
+    defaults: Pick<CancelOptions, "transaction"> = {},
   ) {
     this.#flow = flow;
+    this.#outbox = outbox;
+    this.#defaults = defaults;
     this.#inserted = inserted;
   }
 
@@ -138,8 +154,21 @@ export class JobHandle<Result = unknown> {
   }
 
   /** Returns false if the job had finished. A running job can still succeed. */
-  async cancel(options: CallOptions = {}): Promise<boolean> {
-    return this.#change("DELETE", "", signalOf("cancel", options));
+  async cancel(options: CancelOptions = {}): Promise<boolean> {
+    checkOptions("cancel", options, ["signal", "transaction"]);
+    const transaction = this.#outbox.transactionOf({ ...this.#defaults, ...options });
+    if (!transaction) return this.#change("DELETE", "", options.signal);
+    checkText("id", this.id);
+    const row = cancellationOf(this.id);
+    options.signal?.throwIfAborted();
+    if (this.#flow.standIn) {
+      await this.#change("DELETE", "").catch((error: unknown) => {
+        if (!isUnknownJob(error)) throw error;
+      });
+    } else {
+      await this.#outbox.insert(transaction, row);
+    }
+    return true;
   }
 
   /**
@@ -163,6 +192,12 @@ export class JobHandle<Result = unknown> {
 
   /** Is Flow.checkWait, but allows a call that returns at once. */
   async #checkWait({ timeout, signal }: WaitOptions): Promise<void> {
+    if (this.#inserted?.options.replace) {
+      throw new InvalidRequest(
+        "a replacement in a transaction cannot be awaited, because the flow has the earlier job until it reads the " +
+          "row; to follow the job, replace it with transaction: false",
+      );
+    }
     if (timeout === 0 || !this.#flow.forbidsWait) return;
     const hasEnded = await this.status({ signal }).then(
       ({ state }) => state !== "stored",
@@ -250,7 +285,7 @@ export async function submit<Result>(
   given: TransactionOptions,
   type = given.type,
 ): Promise<JobHandle<Result>> {
-  const transaction = outbox.transactionOf(given);
+  const transaction = outbox.transactionOfSubmission(type, given);
   // A failed statement aborts the transaction, so every check comes first.
   if (transaction) checkSchedule(given);
   // Ids that rise with the time share the pages of a queue's index.
@@ -259,10 +294,10 @@ export async function submit<Result>(
   if (!transaction) {
     const { id } = await store(flow, request, key);
     await flow.standIn?.afterSubmit(flow.name, [id]);
-    return new JobHandle(id, flow);
+    return new JobHandle(id, flow, outbox);
   }
   await insert(flow, outbox, transaction, request, key);
-  const handle = new JobHandle<Result>(appId(key), flow, request);
+  const handle = new JobHandle<Result>(appId(key), flow, outbox, request);
   return isGiven(given.unique) ? Object.defineProperty(handle, "id", { get: unknownId, enumerable: false }) : handle;
 }
 
@@ -294,14 +329,18 @@ async function insert(
   request.options.signal?.throwIfAborted();
   const { standIn } = flow;
   if (!standIn) return outbox.insert(transaction, row);
+  const warn = (cause: string): void => {
+    console.warn("workpulling: flow %s: the outbox would set this job's row aside: %s", flow.name, cause);
+  };
   let receipt: Receipt;
   try {
     receipt = jsonOf(await flow.send(request, { jobId: key })) as Receipt;
   } catch (error) {
     if (!(error instanceof IdReused)) throw error;
-    console.warn("workpulling: flow %s: the outbox would set this job's row aside: %s", flow.name, error.message);
+    warn(error.message);
     return;
   }
+  if (repeatsFailedJob(receipt)) warn(describeEndedJob(key, receipt.state));
   await standIn.afterSubmit(flow.name, [receipt.id]);
 }
 
@@ -348,6 +387,9 @@ async function checkRepeat(
   throw new IdReused(`job ${JSON.stringify(id)} was not replaced, because ${cause}; ${UNIQUE_ADVICE}`, details);
 }
 
+/** Lets an App tell its client which tasks are transactional. */
+export const outboxes = new WeakMap<object, Outbox>();
+
 /**
  * Submits jobs to one flow. It finds the flow by itself in a pod and beside a `workpulling run`.
  *
@@ -365,6 +407,7 @@ export class Client<Payload = unknown, Result = unknown> {
     checkOptions("Client", options, CLIENT_OPTIONS);
     this.#flow = flowOf(flow, options);
     this.#outbox = new Outbox(this.#flow, options);
+    outboxes.set(this, this.#outbox);
   }
 
   /** Returns once the job is stored. Repeating the call with the same id stores no second job. */
@@ -375,7 +418,7 @@ export class Client<Payload = unknown, Result = unknown> {
 
   /** Returns the handle of an earlier job, by its handle's id or by the id that you gave it. */
   job(id: string): JobHandle<Result> {
-    return new JobHandle(id, this.#flow);
+    return new JobHandle(id, this.#flow, this.#outbox);
   }
 
   /**

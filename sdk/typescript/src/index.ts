@@ -4,7 +4,7 @@ export { App, type AppOptions, type Task, type TaskOptions } from "./app.js";
 export type { BatchCounts, BatchHandle, BatchOptions, PreparedJob } from "./batch.js";
 export { batchedWorker, type BatchedOptions } from "./batched.js";
 export { verifyCallback } from "./callback.js";
-export { Client, type ClientOptions, type JobHandle } from "./client.js";
+export { type CancelOptions, Client, type ClientOptions, type JobHandle } from "./client.js";
 export type { StandardSchema } from "./codec.js";
 export { currentJob } from "./context.js";
 export {

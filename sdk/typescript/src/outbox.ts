@@ -1,9 +1,10 @@
-// Decides whether a submission joins a transaction, and turns it into a row of the flow's outbox.
+// Decides whether a call joins a transaction, and turns it into a row of the flow's outbox.
 
 import { isUtf8 } from "node:buffer";
 import { inWorker } from "./context.js";
 import { ConfigurationError, InvalidRequest } from "./errors.js";
 import { type Flow, isGiven, type JobOptions, optionHeaders, type Submission, type SubmitOptions } from "./flow.js";
+import { FULL_ID } from "./replace.js";
 
 /** A connection to PostgreSQL, such as a client of node-postgres. The statement has placeholders such as $1. */
 export interface Transaction {
@@ -15,7 +16,8 @@ export interface TransactionOptions extends SubmitOptions {
    * Inserts the job into the app's outbox table instead of sending it, so it runs only if the transaction commits.
    * false submits without the default transaction.
    *
-   * It cannot be combined with replace, batch or timeout. The database's timeouts apply.
+   * It cannot be combined with batch or timeout. The database's timeouts apply. A unique name needs a task with the
+   * option transactional, or a default transaction.
    */
   transaction?: Transaction | false;
 }
@@ -35,8 +37,17 @@ export interface OutboxOptions {
   transaction?: Transaction | (() => Transaction | null | undefined);
 }
 
-const NOT_WITH_TRANSACTION = ["replace", "batch", "timeout"] as const;
+const NOT_WITH_TRANSACTION = ["batch", "timeout"] as const;
 const OPT_OUT = "to submit without the transaction, pass transaction: false";
+const NOT_TRANSACTIONAL =
+  "a direct call with this unique name could overtake the one in the transaction; " +
+  "declare the task with transactional: true, or give the App or Client a default transaction";
+const NEEDS_TRANSACTION =
+  "the task is transactional, so a call with a unique name goes through the outbox; pass a client as transaction, " +
+  "also outside BEGIN, or declare the task with transactional: false and never use one";
+const ACTION = "@action";
+/** Is protocol.OutboxActionLevel. */
+const ACTION_LEVEL = 2;
 const DEFAULT_TABLE = "workpulling_outbox.jobs";
 const MAX_KEY_BYTES = 256;
 const MAX_AHEAD_SECONDS = 3650 * 86400;
@@ -48,11 +59,22 @@ const FAULT_OF_SQLSTATE = new Map<unknown, string>([
   ["42703", "lacks a column"],
   ["42804", "has a column of another type"],
 ]);
+const ACTION_FAULT_OF_SQLSTATE = new Map<unknown, string>([
+  ...FAULT_OF_SQLSTATE,
+  ["22P02", "has never been read by a JobSource of 0.9 or later whose flow has such a producer too"],
+  ["42P01", "does not exist, or lacks the table of levels that 0.9 has added"],
+  ["42501", "needs the rights USAGE on its schema, INSERT on itself and SELECT on its tables of flows and levels"],
+]);
 const CLIENT_ADVICE = "pass a client of node-postgres, or an object whose query(text, values) returns a promise";
+
+/** Stands for a transaction while a test captures its rows. */
+const UNUSED_TRANSACTION: Transaction = { query: () => Promise.resolve() };
 
 const quoted = (name: string): string => `"${name.replaceAll('"', '""').replace(".", '"."')}"`;
 
 export class Outbox {
+  /** The option of each task. */
+  readonly transactional = new Map<string | undefined, boolean | undefined>();
   readonly #flow: Flow;
   readonly #table: string;
   readonly #default: OutboxOptions["transaction"];
@@ -66,10 +88,19 @@ export class Outbox {
     this.#default = transaction;
   }
 
-  /** Returns the transaction that a submission joins, or throws if that cannot be one. */
-  transactionOf(options: TransactionOptions): Transaction | undefined {
+  /** Is transactionOf, but keeps the calls of a unique name on one route, because a row is read later. */
+  transactionOfSubmission(type: string | undefined, options: TransactionOptions): Transaction | undefined {
+    if (typeof options.unique !== "string") return this.transactionOf(options);
+    const isTransactional = this.transactional.get(type) ?? isGiven(this.#default);
+    const transaction = this.transactionOf(options, isTransactional);
+    if (isTransactional === (transaction !== undefined)) return transaction;
+    throw new TypeError(isTransactional ? NEEDS_TRANSACTION : NOT_TRANSACTIONAL);
+  }
+
+  /** Returns the transaction that a call joins, or throws if that cannot be one. */
+  transactionOf(options: TransactionOptions, needsRow = false): Transaction | undefined {
     const isExplicit = "transaction" in options;
-    const transaction = isExplicit ? options.transaction : this.#current();
+    const transaction = isExplicit ? options.transaction : this.#current(needsRow);
     if (transaction === false || !(isExplicit || transaction)) return undefined;
     checkTransaction(transaction);
     const conflict = NOT_WITH_TRANSACTION.find((name) => isGiven(options[name]));
@@ -86,10 +117,10 @@ export class Outbox {
     return options;
   }
 
-  #current(): Transaction | undefined {
+  #current(needsRow = false): Transaction | undefined {
     // A captured job runs inside the transaction of its submitter, which is not the job's own.
-    if (inWorker() && this.#flow.standIn) return undefined;
     const given = this.#default;
+    if (inWorker() && this.#flow.standIn) return needsRow && given ? UNUSED_TRANSACTION : undefined;
     if (typeof given === "function" && !("query" in given)) return given() ?? undefined;
     return inWorker() ? undefined : (given as Transaction | undefined);
   }
@@ -97,12 +128,16 @@ export class Outbox {
   /** Passes on the driver's errors, except those of the setup, because apps repeat a transaction by their codes. */
   async insert(transaction: Transaction, row: Row): Promise<void> {
     const { name } = this.#flow;
-    const registry = this.#table === DEFAULT_TABLE ? "workpulling_outbox.flows" : `${this.#table}_flows`;
+    const prefix = this.#table === DEFAULT_TABLE ? "workpulling_outbox." : `${this.#table}_`;
+    const hasAction = ACTION in row.attributes;
+    const levelCheck = hasAction
+      ? ` AND name IN (SELECT flow FROM ${quoted(`${prefix}levels`)} WHERE level >= ${ACTION_LEVEL})`
+      : "";
     // The id's cast fails unless a source has registered the flow. With the casts from text, no driver encodes a value
     // again. Adapters rely on each placeholder appearing once, in order.
     const inserted = transaction.query(
       `INSERT INTO ${quoted(this.#table)} (id, payload, content_type, key, attributes) VALUES (coalesce(` +
-        `(SELECT gen_random_uuid()::text FROM ${quoted(registry)} WHERE name = $1::text), ` +
+        `(SELECT gen_random_uuid()::text FROM ${quoted(`${prefix}flows`)} WHERE name = $1::text${levelCheck}), ` +
         "'no JobSource reads this outbox for the flow ' || $2::text)::uuid, " +
         "$3::text, $4::text, nullif($5::text, ''), $6::text::jsonb)",
       [
@@ -120,7 +155,7 @@ export class Outbox {
     try {
       await inserted;
     } catch (error) {
-      const fault = faultOf(error);
+      const fault = faultOf(error, hasAction ? ACTION_FAULT_OF_SQLSTATE : FAULT_OF_SQLSTATE);
       if (!fault) throw error;
       const advice = `apply what \`workpulling outbox ${name} --sql\` and \`workpulling outbox ${name}\` print`;
       throw Object.assign(new ConfigurationError(`the outbox ${this.#table} ${fault}; ${advice}`), { cause: error });
@@ -129,10 +164,10 @@ export class Outbox {
 }
 
 /** Looks for PostgreSQL's error code, also where Drizzle, Sequelize and Prisma keep the driver's error. */
-function faultOf(error: unknown): string | undefined {
+function faultOf(error: unknown, faults: ReadonlyMap<unknown, string>): string | undefined {
   if (typeof error !== "object" || error === null) return undefined;
   const { code, originalCode, cause, original, meta, driverAdapterError } = error as Record<string, unknown>;
-  return FAULT_OF_SQLSTATE.get(originalCode ?? code) ?? faultOf(cause ?? original ?? meta ?? driverAdapterError);
+  return faults.get(originalCode ?? code) ?? faultOf(cause ?? original ?? meta ?? driverAdapterError, faults);
 }
 
 function checkTransaction(transaction: Transaction | undefined): asserts transaction is Transaction {
@@ -189,6 +224,7 @@ export function rowOf({ headers, body, options }: Submission, id: string): Row {
     "content-type": contentType = "",
     "workpulling-key": keyHeader,
     "workpulling-type": type,
+    "workpulling-replace": replace,
     ...attributes
   } = headers;
   const key = decodeURIComponent(keyHeader ?? "");
@@ -201,6 +237,12 @@ export function rowOf({ headers, body, options }: Submission, id: string): Row {
   }
   if (!/^[ -~]+$/.test(contentType)) throw new InvalidRequest("the contentType must be printable ASCII");
   if (type !== undefined) attributes["ce-type"] = decodeURIComponent(type);
+  if (replace !== undefined) {
+    if (id.startsWith("|") || FULL_ID.test(id)) {
+      throw new InvalidRequest(`a transaction cannot replace a job by its full id; ${OPT_OUT}`, { jobId: id });
+    }
+    attributes[ACTION] = "replace";
+  }
   delete attributes["idempotency-key"];
   attributes["workpulling-id"] = id;
   // The row can wait in the table, so a duration would count from too late. A unique job takes no time.
@@ -209,6 +251,16 @@ export function rowOf({ headers, body, options }: Submission, id: string): Row {
     Object.assign(attributes, optionHeaders(timesOf(options)));
   }
   return { payload: body.toString(), contentType, key, attributes };
+}
+
+/** Returns the row that cancels a job. */
+export function cancellationOf(id: string): Row {
+  // Such a job can be another account's, which the source would not tell.
+  if (id.startsWith("|") && !id.startsWith("|sha256|")) {
+    const message = "a transaction cannot cancel an id that begins with |; pass transaction: false";
+    throw new InvalidRequest(message, { jobId: id });
+  }
+  return { payload: "", contentType: "", key: "", attributes: { [ACTION]: "cancel", "workpulling-id": id } };
 }
 
 function timesOf({ delay, notBefore, expires }: JobOptions): JobOptions {

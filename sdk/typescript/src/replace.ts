@@ -7,7 +7,7 @@ import { DEFAULT_TYPE } from "./job.js";
 import type { JobStatus } from "./status.js";
 
 // The start of the full id of a job that an SDK has submitted, by itself or as a member of a batch.
-const FULL_ID = /^(\|[^|]+|batches\/[^|]+)\|./;
+export const FULL_ID = /^(\|[^|]+|batches\/[^|]+)\|./;
 export const UNIQUE_ADVICE =
   "to run a task after the last of several changes, use the option unique instead of id and replace";
 

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import pg from "pg";
-import { App, Client, type SubmitOptions, type Transaction } from "../src/index.js";
+import { App, type AppOptions, Client, type SubmitOptions, type Transaction } from "../src/index.js";
+import type { TransactionOptions } from "../src/outbox.js";
 import { capture, runJob } from "../src/testing.js";
 import { type Answer, intake, recordWarnings } from "./support.js";
 
@@ -12,7 +13,7 @@ function recordingTransaction() {
   return { queries, query: (text: string, values: string[]) => Promise.resolve(queries.push({ text, values })) };
 }
 
-const taskOf = (app: App) => app.task("double", (number: number) => 2 * number);
+const taskOf = (app: App) => app.task("double", (number: number) => 2 * number, { transactional: true });
 const unknownJob: Answer = [404, {}, '{"type": "not-found"}'];
 
 test("a row has the job's id, and times instead of durations", async (t) => {
@@ -52,7 +53,7 @@ test("options that the flow would not take are refused before the statement", as
   const task = taskOf(new App("shop")).options({ transaction });
   const cases: [SubmitOptions, RegExp][] = [
     [{ unique: true, expires: 60 }, /combined with expires/],
-    [{ replace: true }, /combined with replace/],
+    [{ replace: true, id: "|ana|17" }, /its full id/],
     [{ batch: "may" }, /combined with batch/],
     [{ timeout: 1 }, /combined with timeout/],
     [{ id: "" }, /the id/],
@@ -103,7 +104,7 @@ test("a default transaction excludes a call unless that opts out", async () => {
   const task = taskOf(app);
   using jobs = capture(app);
   const calls = [
-    (options: { transaction?: false }) => task.submit(1, { ...options, id: "a", replace: true }),
+    (options: { transaction?: false }) => task.submit(1, { ...options, timeout: 9 }),
     (options: { transaction?: false }) => task.batch([1], { ...options, then: task.prepare(2) }),
     async (options: { transaction?: false }) => Array.fromAsync(task.options(options).map([1])),
     async (options: { transaction?: false }) => Array.fromAsync(app.client.map([1], { ...options, type: "double" })),
@@ -128,6 +129,80 @@ test("a captured job does not join the transaction of its submitter", async () =
   using jobs = capture(app, { eager: true });
   await app.task("parent", () => member.batch([1])).submit();
   assert.equal(jobs.submitted[1]?.outcome?.result, 2);
+});
+
+test("a unique name has one route", async () => {
+  const transaction = recordingTransaction();
+  const cases: [AppOptions["transaction"], boolean | undefined, TransactionOptions, RegExp | "row" | "direct"][] = [
+    [undefined, undefined, {}, "direct"],
+    [undefined, undefined, { transaction }, /declare the task with transactional: true/],
+    [undefined, undefined, { transaction, unique: true }, "row"],
+    [undefined, true, { transaction }, "row"],
+    [undefined, true, {}, /pass a client/],
+    [undefined, true, { unique: true }, "direct"],
+    [transaction, undefined, {}, "row"],
+    [transaction, undefined, { transaction: false }, /pass a client/],
+    [() => undefined, undefined, {}, /pass a client/],
+    [transaction, false, {}, /declare the task with transactional: true/],
+    [transaction, false, { transaction: false }, "direct"],
+  ];
+  for (const [byDefault, transactional, given, route] of cases) {
+    const app = new App("shop", { transaction: byDefault });
+    const task = app.task("index", (article: number) => article, { transactional });
+    const options = { unique: "name", ...given };
+    using jobs = capture(app);
+    for (const call of [() => task.submit(1, options), () => app.client.submit(1, { ...options, type: "index" })]) {
+      if (route instanceof RegExp) await assert.rejects(call(), { name: "TypeError", message: route });
+      else assert.equal(Object.keys(await call()).includes("id") ? "direct" : "row", route);
+    }
+    assert.equal(jobs.submitted.length, route instanceof RegExp ? 0 : 1);
+  }
+});
+
+test("a captured job can submit a transactional name", async () => {
+  const app = new App("shop", { transaction: () => undefined });
+  const index = taskOf(app);
+  const parent = app.task("parent", async () => void (await index.submit(1, { unique: "a" })));
+  assert.equal((await runJob(parent, undefined)).submitted.length, 1);
+});
+
+test("a cancellation takes the transaction that a submission would, and needs the source's level", async (t) => {
+  const { url, requests } = await intake(t);
+  const transaction = recordingTransaction();
+  const task = taskOf(new App("shop", { url }));
+  const app = new App("shop", { url, transaction });
+  assert.ok(await task.job("a").cancel({ transaction }));
+  assert.ok(await task.options({ transaction }).job("a").cancel());
+  assert.ok(await app.client.job("a").cancel());
+  await assert.rejects(app.client.job("|ana|17").cancel(), /pass transaction: false/);
+  assert.equal(transaction.queries.length, 3);
+  for (const { text, values } of transaction.queries) {
+    assert.match(text, /"workpulling_outbox"."levels" WHERE level >= 2/);
+    const attributes = { "@action": "cancel", "workpulling-id": "a", "workpulling-flow": "shop" };
+    assert.deepEqual(JSON.parse(values[5] ?? ""), attributes);
+  }
+  await app.client.job("a").cancel({ transaction: false });
+  assert.equal(requests.length, 1);
+
+  const refusing = { query: () => Promise.reject(Object.assign(new Error(), { code: "22P02" })) };
+  await assert.rejects(task.job("a").cancel({ transaction: refusing }), /JobSource of 0\.9/);
+});
+
+test("a capture revives a cancelled job only with replace", async (t) => {
+  const warnings = recordWarnings(t);
+  const app = new App("shop", { transaction: recordingTransaction() });
+  const task = taskOf(app).options({ id: "a" });
+  using jobs = capture(app);
+  assert.ok(await task.job("unknown").cancel());
+  await (await task.submit(1)).cancel();
+  await task.submit(1);
+  assert.match(warnings().join(), /row aside.*cancelled/);
+  const replacement = await task.submit(2, { replace: true });
+  assert.deepEqual(
+    (await jobs.run()).map(({ result }) => result),
+    [4],
+  );
+  for (const use of ["wait", "result"] as const) await assert.rejects(replacement[use](), /cannot be awaited/);
 });
 
 test("a connection of another kind is refused", async () => {

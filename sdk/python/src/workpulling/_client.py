@@ -98,7 +98,8 @@ class Client:
 
         transaction is a PostgreSQL connection of psycopg or Django, or a Connection or Session of SQLAlchemy. The call
         then only inserts a row into the flow's outbox, and the job runs if that is committed. It cannot be
-        combined with replace, batch or timeout. False submits without the client's default transaction.
+        combined with batch or timeout. False submits without the client's default transaction. A unique name needs
+        a task with transactional=True, or a default transaction.
 
         It raises TypeError for a payload that would arrive changed, such as a model with a SecretStr.
         """
@@ -108,16 +109,16 @@ class Client:
     def _submit(
         self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any], load: _Load[T]
     ) -> "JobHandle[T]":
-        transaction = self._outbox.transaction_of(options)
+        transaction = self._outbox.transaction_of_submission(type, options)
         if transaction is not None:
             row = self._outbox.submit(transaction, payload, type, options)
-            return JobHandle(row.job_id, self._flow, self._connection, load, row)
+            return JobHandle(row.job_id, self._flow, self._connection, self._outbox, load, row)
         id = self._connection.run(submit(self._flow, payload, type, options))
-        return JobHandle(id, self._flow, self._connection, load)
+        return JobHandle(id, self._flow, self._connection, self._outbox, load)
 
     def job(self, id: str) -> "JobHandle":
         """Returns the handle of an earlier job, by its handle's id or by the id that you gave it."""
-        return JobHandle(id, self._flow, self._connection, decode_outcome)
+        return JobHandle(id, self._flow, self._connection, self._outbox, decode_outcome)
 
     def map(
         self,
@@ -191,6 +192,8 @@ class _Handle:
     _id: str | None
     _flow: Flow
     _row: Row | None
+    _transaction: object
+    """The option of the task whose method job has made the handle."""
 
     @property
     def id(self) -> str:
@@ -206,16 +209,23 @@ class _Handle:
         return self._row is not None
 
     def _wait(self, timeout: float | None) -> Steps[JobStatus]:
+        if self._row:
+            self._row.check_wait()
         status = yield from self._flow.wait(self.id, timeout, self._from_outbox)
         if self._row and status.state == "confirmed":
             yield from self._row.check_success(self._flow)
         return status
 
     def _result(self, timeout: float | None) -> Steps[Result]:
+        if self._row:
+            self._row.check_wait()
         result = yield from self._flow.result(self.id, timeout, self._from_outbox)
         if self._row:
             yield from self._row.check_success(self._flow)
         return result
+
+    def _cancel_options(self, transaction: object) -> dict[str, Any]:
+        return given_options(transaction=self._transaction if transaction is NO_TRANSACTION else transaction)
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}(id={self._id!r})"
@@ -228,8 +238,10 @@ class JobHandle(_Handle, Generic[R]):
     _id: str | None
     _flow: Flow
     _connection: Connection = dataclasses.field(compare=False)
+    _outbox: Outbox = dataclasses.field(compare=False)
     _load: _Load[R] = dataclasses.field(compare=False)
     _row: Row | None = dataclasses.field(default=None, compare=False)
+    _transaction: object = dataclasses.field(default=NO_TRANSACTION, compare=False)
 
     def status(self) -> JobStatus:
         return self._connection.run(self._flow.status(self.id, self._from_outbox))
@@ -242,9 +254,17 @@ class JobHandle(_Handle, Generic[R]):
         """Returns the handler's value, or raises JobFailed, JobCancelled or ResultUnavailable."""
         return self._load(self._connection.run(self._result(timeout)), self.id)
 
-    def cancel(self) -> bool:
-        """Returns False if the job had finished. A running job can still succeed."""
-        return self._connection.run(self._flow.cancel(self.id, self._from_outbox))
+    def cancel(self, *, transaction: object = NO_TRANSACTION) -> bool:
+        """Returns False if the job had finished. A running job can still succeed.
+
+        transaction is that of submit, and has the same default. The call then only inserts a row, and returns True.
+        The job is cancelled after the commit, and an unknown id is no error.
+        """
+        options = self._cancel_options(transaction)
+        if (joined := self._outbox.transaction_of(options)) is None:
+            return self._connection.run(self._flow.cancel(self.id, self._from_outbox))
+        self._outbox.cancel(joined, self.id, options)
+        return True
 
     def retry(self) -> bool:
         """Runs a failed job again now, or releases a held final step.
@@ -327,15 +347,15 @@ class AsyncClient:
     async def _submit(
         self, payload: tuple[bytes, str], type: str | None, options: dict[str, Any], load: _Load[T]
     ) -> "AsyncJobHandle[T]":
-        transaction = self._outbox.transaction_of(options)
+        transaction = self._outbox.transaction_of_submission(type, options)
         if transaction is not None:
             row = await self._outbox.asubmit(transaction, payload, type, options)
-            return AsyncJobHandle(row.job_id, self._flow, self._connection, load, row)
+            return AsyncJobHandle(row.job_id, self._flow, self._connection, self._outbox, load, row)
         id = await self._connection.run(submit(self._flow, payload, type, options))
-        return AsyncJobHandle(id, self._flow, self._connection, load)
+        return AsyncJobHandle(id, self._flow, self._connection, self._outbox, load)
 
     def job(self, id: str) -> "AsyncJobHandle":
-        return AsyncJobHandle(id, self._flow, self._connection, decode_outcome)
+        return AsyncJobHandle(id, self._flow, self._connection, self._outbox, decode_outcome)
 
     def map(
         self,
@@ -398,8 +418,10 @@ class AsyncJobHandle(_Handle, Generic[R]):
     _id: str | None
     _flow: Flow
     _connection: AsyncConnection = dataclasses.field(compare=False)
+    _outbox: Outbox = dataclasses.field(compare=False)
     _load: _Load[R] = dataclasses.field(compare=False)
     _row: Row | None = dataclasses.field(default=None, compare=False)
+    _transaction: object = dataclasses.field(default=NO_TRANSACTION, compare=False)
 
     async def status(self) -> JobStatus:
         return await self._connection.run(self._flow.status(self.id, self._from_outbox))
@@ -410,8 +432,12 @@ class AsyncJobHandle(_Handle, Generic[R]):
     async def result(self, timeout: float | None = None) -> R:
         return self._load(await self._connection.run(self._result(timeout)), self.id)
 
-    async def cancel(self) -> bool:
-        return await self._connection.run(self._flow.cancel(self.id, self._from_outbox))
+    async def cancel(self, *, transaction: object = NO_TRANSACTION) -> bool:
+        options = self._cancel_options(transaction)
+        if (joined := self._outbox.transaction_of(options)) is None:
+            return await self._connection.run(self._flow.cancel(self.id, self._from_outbox))
+        await self._outbox.acancel(joined, self.id, options)
+        return True
 
     async def retry(self) -> bool:
         return await self._connection.run(self._flow.retry(self.id, self._from_outbox))

@@ -21,7 +21,8 @@ _UNIQUE_ADVICE = "to run a task after the last of several changes, use the optio
 _MAX_UNIQUE_NAME_BYTES = 256
 _MAX_ID_BYTES = 256
 APP_OWNER = "%app"
-_FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
+HASH_PREFIX = "|sha256|"
+FULL_ID = re.compile(r"(\|[^|]+|batches/[^|]+)\|.")
 """Matches the start of the full id of a job that an SDK has submitted, by itself or as a member of a batch."""
 
 
@@ -131,7 +132,7 @@ def app_id(key: str) -> str:
         key = f"|{APP_OWNER}|{key}"
     elif len(key.encode()) <= _MAX_ID_BYTES:
         return key
-    return f"|sha256|{hashlib.sha256(key.encode()).hexdigest()}"
+    return f"{HASH_PREFIX}{hashlib.sha256(key.encode()).hexdigest()}"
 
 
 def store(flow: Flow, request: Request, key: str) -> Steps[_Receipt]:
@@ -156,7 +157,7 @@ def _job_with_full_id(flow: Flow, id: str, deadline: float | None) -> Steps[dict
     try:
         job = yield from _look_up(flow, id, deadline)
     except (NotFound, AccessDenied) as error:
-        if not _FULL_ID.match(id):
+        if not FULL_ID.match(id):
             return None
         advice = "check the id, or begin an id of your own with other text"
         message = f"{id!r} is a full id, and no job with it was found to replace: {error}; {advice}"

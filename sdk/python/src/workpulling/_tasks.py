@@ -102,12 +102,14 @@ class Task(Generic[P, R, Returned]):
     def job(self, id: str) -> JobHandle[R]:
         """Returns the handle of an earlier job of this task, by its handle's id or by the id that you gave it."""
         client = self._app.client
-        return JobHandle(id, client._flow, client._connection, self._codec.load_result)
+        load, transaction = self._codec.load_result, self._options.get("transaction", NO_TRANSACTION)
+        return JobHandle(id, client._flow, client._connection, client._outbox, load, _transaction=transaction)
 
     def ajob(self, id: str) -> AsyncJobHandle[R]:
         """Is job for asyncio."""
         client = self._app.async_client
-        return AsyncJobHandle(id, client._flow, client._connection, self._codec.load_result)
+        load, transaction = self._codec.load_result, self._options.get("transaction", NO_TRANSACTION)
+        return AsyncJobHandle(id, client._flow, client._connection, client._outbox, load, _transaction=transaction)
 
     # A ParamSpec cannot be turned into iterables, so only the first three are checked.
     @overload
@@ -337,6 +339,7 @@ class _TaskOptions(TypedDict, total=False):
     per: str | None
     rate: str | None
     on_failure: Task[..., Any, Any] | None
+    transactional: bool | None
 
 
 class _Decorator(Protocol):
@@ -386,6 +389,7 @@ class App(_Service):
         """Is client for asyncio. Each thread has its own, because each can run its own event loop."""
         if not hasattr(self._of_thread, "client"):
             self._of_thread.client = self._new_async_client()
+            self._of_thread.client._outbox.transactional = self.client._outbox.transactional
         client: AsyncClient = self._of_thread.client
         return client
 
@@ -410,6 +414,7 @@ class App(_Service):
         per: str | None = None,
         rate: str | None = None,
         on_failure: Task[..., Any, Any] | None = None,
+        transactional: bool | None = None,
     ) -> Any:
         """Makes a task of a plain or async function. name is the function's by default.
 
@@ -423,6 +428,9 @@ class App(_Service):
 
         on_failure is another task of this App. It gets a job with the same arguments for each that becomes a dead
         letter, also by a timeout or a crash. There, current_job().failure has the dead letter's id and reason.
+
+        transactional sends each call with a unique name through the outbox, so that none overtakes another. Without
+        it, such a call cannot be in a transaction. The default is whether the App has a default transaction.
         """
         limits = limits_of(attempts, timeout, backoff)
         declaration = declaration_of(concurrency, per, rate, self._failure_task_name(on_failure), attempts)
@@ -437,6 +445,7 @@ class App(_Service):
                 per=per,
                 rate=rate,
                 on_failure=on_failure,
+                transactional=transactional,
             )
         if not callable(function):
             raise TypeError(f"task takes a function; to name one, write task(name={function!r})")
@@ -458,6 +467,8 @@ class App(_Service):
         process = process_of(function, lambda arguments, _: functools.partial(function, **arguments), self._around)
         self._routes[name] = Route(decode, process, task._codec.dump_result, limits, declaration)
         self._codecs[name] = task._codec
+        if transactional is not None:
+            self.client._outbox.transactional[name] = bool(transactional)
         self._async_handlers.add(inspect.iscoroutinefunction(function))
         self._announcer.is_due = True
         return task

@@ -8,7 +8,7 @@ from typing import Any
 from ._errors import ConfigurationError
 
 Values = Mapping[str, str | None]
-"""The values of the INSERT by the names of its placeholders."""
+"""The values of the INSERT by the names of its placeholders. With "level", the row needs a source of that level."""
 
 DEFAULT_OUTBOX = "workpulling_outbox.jobs"
 _DJANGO = {"django.ConnectionProxy", "django.BaseDatabaseWrapper"}
@@ -23,15 +23,19 @@ _BLOCK_ATTRIBUTES = ("in_atomic_block", "_num_transactions", "_trans_context_man
 # The id's cast fails unless a source has registered the flow. The payload's refuses a column that would change it.
 _INSERT = (
     "INSERT INTO {table} (id, payload, content_type, key, attributes) SELECT CAST(coalesce("
-    "(SELECT CAST(gen_random_uuid() AS text) FROM {registry} WHERE name = CAST({flow} AS text)), "
+    "(SELECT CAST(gen_random_uuid() AS text) FROM {registry} WHERE name = CAST({flow} AS text){level_check}), "
     "'no JobSource reads this outbox for the flow ' || CAST({flow} AS text)) AS uuid), "
     "CAST({payload} AS text), {content_type}, {key}, CAST({attributes} AS jsonb)"
 )
+_LEVEL_CHECK = " AND name IN (SELECT flow FROM {levels} WHERE level >= CAST(CAST({level} AS text) AS integer))"
 _INSERT_AFTER_A_WRITE = _INSERT + " WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
 
 
-def current_transaction(default: Any, in_job: bool) -> object:
-    """Returns the connection that a client's default stands for at this call, or None."""
+def current_transaction(default: Any, in_job: bool, needs_row: bool) -> object:
+    """Returns the connection that a client's default stands for at this call, or None.
+
+    With needs_row, a job also takes a connection in autocommit mode, where it would otherwise submit directly.
+    """
     kinds = _kinds(default)
     if kinds & _SESSION_MAKERS or isinstance(default, type):
         raise TypeError("nothing would commit a new session; pass a scoped_session, or a function that returns yours")
@@ -41,7 +45,11 @@ def current_transaction(default: Any, in_job: bool) -> object:
         return transaction
     # A job would succeed without a commit, and the rollback of another job would undo a shared connection's rows.
     is_own = is_function or kinds & _PER_CALLER
-    return transaction if is_own and _is_in_block(transaction) else None
+    if not is_own:
+        return None
+    if _is_in_block(transaction):
+        return transaction
+    return transaction if needs_row and _is_in_autocommit(_unwrapped(transaction)) else None
 
 
 def _is_in_block(transaction: object) -> bool:
@@ -60,6 +68,15 @@ def _expects_commit(connection: Any) -> bool:
         return bool(connection.new or connection.dirty or connection.deleted) or _expects_commit(
             connection.connection()
         )
+    return _is_in_autocommit(connection)
+
+
+def _is_in_autocommit(connection: Any) -> bool:
+    kinds = _kinds(connection)
+    if kinds & _DJANGO:  # get_autocommit would connect, which async code must not
+        return bool(connection.autocommit if connection.connection else connection.settings_dict["AUTOCOMMIT"])
+    if "sqlalchemy.Session" in kinds:
+        return _is_in_autocommit(connection.connection())
     driver = connection.connection.dbapi_connection if "sqlalchemy.Connection" in kinds else connection
     return getattr(driver, "autocommit", False) is True
 
@@ -109,8 +126,8 @@ def _template_for(connection: object, is_default: bool) -> str:
 def _check_inserted(rows: int) -> None:
     if rows == 0:
         raise TypeError(
-            "the default transaction has written nothing, so nothing would commit this job; submit after a write "
-            "and before the commit, or pass transaction=False to submit without the transaction"
+            "the default transaction has written nothing, so nothing would commit this call; make it after a write "
+            "and before the commit, or pass transaction=False to do without the transaction"
         )
 
 
@@ -168,8 +185,11 @@ def _percent_statement(template: str, table: str, values: Values) -> str:
 
 
 def _statement(template: str, table: str, placeholders: Mapping[str, str]) -> str:
-    registry = "workpulling_outbox.flows" if table == DEFAULT_OUTBOX else f"{table}_flows"
-    return template.format(table=_quoted(table), registry=_quoted(registry), **placeholders)
+    prefix = "workpulling_outbox." if table == DEFAULT_OUTBOX else f"{table}_"
+    level = placeholders.get("level")
+    level_check = _LEVEL_CHECK.format(levels=_quoted(f"{prefix}levels"), level=level) if level else ""
+    registry = _quoted(f"{prefix}flows")
+    return template.format(table=_quoted(table), registry=registry, level_check=level_check, **placeholders)
 
 
 def _quoted(table: str) -> str:

@@ -39,7 +39,7 @@ def publish() -> None:
     record(f"published {total}")
 
 
-@app.task
+@app.task(transactional=True)
 def reindex(edit: int) -> None:
     record(f"indexed edit {edit}")
 
