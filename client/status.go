@@ -35,6 +35,7 @@ func (r *report) live() *Live {
 		Session: r.Session, Totals: r.Totals, WaitSeconds: r.WaitSeconds, BacklogFull: r.BacklogFull, BlockedKeys: r.BlockedKeys,
 		PendingCallbacks: r.PendingCallbacks, KeepsResults: r.KeepsResults, Workers: r.Workers, Sources: r.Sources, LoweredLimits: r.LoweredLimits,
 		Tasks: r.Tasks, Schedules: r.Schedules, LimitedTasks: r.LimitedTasks, DeclaredTasks: r.DeclaredTasks.Names(),
+		OwedFailureJobs: r.OwedFailureJobs,
 	}
 }
 

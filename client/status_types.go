@@ -107,6 +107,8 @@ type Live struct {
 	BacklogFull bool `json:"backlogFull"`
 	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
 	BlockedKeys int `json:"blockedKeys"`
+	// OwedFailureJobs counts the dead letters whose failure jobs find no room in the queue.
+	OwedFailureJobs int64 `json:"owedFailureJobs,omitempty"`
 	// PendingCallbacks are the outcomes that the flow's callback has yet to deliver.
 	PendingCallbacks int64    `json:"pendingCallbacks"`
 	KeepsResults     bool     `json:"keepsResults"`

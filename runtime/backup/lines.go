@@ -31,6 +31,7 @@ type jobLine struct {
 	Key             string           `json:"key,omitzero"`
 	Place           int64            `json:"place,omitzero"`
 	Unique          protocol.KeyHash `json:"unique,omitzero,string"`
+	NameHasKey      bool             `json:"uniqueHasKey,omitzero"`
 	CancelRequested bool             `json:"cancelRequested,omitzero"`
 	Deaths          int              `json:"deaths,omitzero"`
 	EraseAtEnd      bool             `json:"eraseAtEnd,omitzero"`
@@ -53,7 +54,7 @@ func newJobLine(r *queue.Record) *jobLine {
 		Submitter: r.Submitter, NotBefore: protocol.HoldAsDelay(r.Schedule, r.StoredAt).NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
 		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, Place: r.Schedule.Place, Unique: r.Schedule.Unique,
 		CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
-		Deaths: r.Deaths, EraseAtEnd: r.EraseAtEnd, Started: r.Started,
+		Deaths: r.Deaths, EraseAtEnd: r.EraseAtEnd, Started: r.Started, NameHasKey: r.NameHasKey,
 		Type: r.Type, Worker: r.Worker, StartedAt: r.StartedAt.UTC(), EndedAt: r.EndedAt.UTC(), Forgotten: r.Forgotten,
 	}
 	for _, a := range r.History {
@@ -78,7 +79,7 @@ func (j *jobLine) record() (queue.Record, error) {
 			NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key, Place: j.Place, Unique: j.Unique,
 		},
 		Submitter: j.Submitter, CancelRequested: j.CancelRequested, Checkpoint: j.Checkpoint,
-		Deaths: j.Deaths, EraseAtEnd: j.EraseAtEnd, Started: j.Started,
+		Deaths: j.Deaths, EraseAtEnd: j.EraseAtEnd, Started: j.Started, NameHasKey: j.NameHasKey,
 		Type: j.Type, Worker: j.Worker, StartedAt: j.StartedAt, EndedAt: j.EndedAt, Forgotten: j.Forgotten,
 	}
 	// A held step keeps its delay, which the queue reads as a hold.

@@ -119,6 +119,7 @@ func (w *writeBatcher) send(b batch) {
 	write.Callbacks = w.keepsCallbacks() && slices.ContainsFunc(b.settles, settleOp.isEnd)
 	if len(write.DeadLetters) > 0 {
 		write.FailureTasks = w.failureTasks
+		b.noteFailureTasks(w.failureTasks)
 	}
 	w.emit(ApplyBatch{Op: w.op, Epoch: w.epoch, Batch: write})
 }

@@ -557,7 +557,7 @@ func TestAFinishedJobThatIsDroppedIsNotCalledConfirmed(t *testing.T) {
 	w.blind = true
 	ref := reloadAfterRival(w, a, p)
 	w.equal("drop", w.queue.Drop(t.Context(), w.ctl.epoch, ref, "test"), nil)
-	w.step(Dropped{w.ctl.epoch, ref})
+	w.step(Dropped{Epoch: w.ctl.epoch, Ref: ref})
 	w.blind = false
 	w.applyErr = failing(3, func(queue.Batch) bool { return true })
 	p.submit(newJob("newer"))

@@ -7,9 +7,10 @@ import (
 )
 
 // HangGrace returns how long after its timeout a handler may still answer before it counts as hung.
-func HangGrace(handlerTimeout time.Duration) time.Duration { return min(handlerTimeout, maxHangGrace) }
+func HangGrace(handlerTimeout time.Duration) time.Duration { return min(handlerTimeout, MaxHangGrace) }
 
-const maxHangGrace = time.Minute
+// MaxHangGrace is how long after its timeout a failure job waits for a handler.
+const MaxHangGrace = time.Minute
 
 // slots returns the worker's handler slots as this flow's controller needs to know them.
 func (c *Consumer) slots() protocol.Slots {

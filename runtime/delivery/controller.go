@@ -212,6 +212,7 @@ func (c *Controller) pump(now Now) {
 		c.jobs.releaseWithheld(now, c.breakers.policy)
 		c.jobs.releaseDelayed(now)
 		c.expire()
+		c.settler.supersedeLetters()
 		c.limitTasks(now)
 		c.pacer.detectLongJobs(now, c.roster)
 		c.breakers.policy.Advance(now)
@@ -361,6 +362,7 @@ func (c *Controller) handle(now Now, ev Event) {
 		if ev.Epoch == c.epoch && !c.settler.deferDrop(ev.Ref.StoreSeq) {
 			c.settler.uncountDeadLetter(ev.Ref.StoreSeq)
 			c.recovery.deadLetterGone(now, ev.Ref)
+			c.settler.cancelled += uint64(oneIf(ev.Superseded))
 		}
 	}
 }

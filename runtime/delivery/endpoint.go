@@ -56,10 +56,11 @@ type handshake struct {
 	since    Now // of its Produced
 	toldAt   Now
 
-	schedule    *protocol.Schedule
-	submitter   string
-	replacement *replacement     // nil for most
-	limitedKey  protocol.KeyHash // see intake.storingByKey
+	schedule     *protocol.Schedule
+	submitter    string
+	replacement  *replacement     // nil for most
+	limitedKey   protocol.KeyHash // see intake.storingByKey
+	occupiedName protocol.KeyHash // of a failure job, until it is stored
 }
 
 // completedMark stands for every completed token above one that is not.

@@ -146,6 +146,8 @@ type (
 	Dropped struct {
 		Epoch queue.Epoch
 		Ref   queue.JobRef
+		// Superseded says that it was cancelled, as SupersedeLetter asks.
+		Superseded bool
 	}
 	// ClaimsResolved answers ResolveClaims with its first three fields. Ended are the jobs whose end is durable, Confirmed those of
 	// them that were dead letters until now, Dropped those that a person dropped. What a host could not find out before it ended is in none.
@@ -273,6 +275,13 @@ type (
 		Results   []queue.JobResult
 		Callbacks bool
 	}
+	// SupersedeLetter asks the host to cancel a dead letter, because the newer job By of its unique name
+	// waits for that. It is a decision like a drop. The host goes on until it has sent Dropped, the job is
+	// no dead letter any more, or the queue has been loaded again.
+	SupersedeLetter struct {
+		Epoch        queue.Epoch
+		StoreSeq, By int64
+	}
 	// Failed says that the Controller has stopped permanently. It is sent at most once (I-11).
 	Failed struct {
 		Stage Stage
@@ -289,6 +298,7 @@ func (ToWorker) controllerAction()         {}
 func (CloseWorker) controllerAction()      {}
 func (JobSettled) controllerAction()       {}
 func (ResolveClaims) controllerAction()    {}
+func (SupersedeLetter) controllerAction()  {}
 func (Failed) controllerAction()           {}
 
 // Stage says which step of reliable delivery failed (G-161).

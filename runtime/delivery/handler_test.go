@@ -128,7 +128,7 @@ func TestDecisionsAboutADeadLetter(t *testing.T) {
 	row, err := w.queue.Redrive(t.Context(), w.ctl.epoch, queue.JobRef{MessageID: "1", StoreSeq: 1}, "test")
 	w.equal("redrive", err, nil)
 	w.step(Redriven{w.ctl.epoch - 1, row})
-	w.step(Dropped{w.ctl.epoch - 1, row.JobRef})
+	w.step(Dropped{Epoch: w.ctl.epoch - 1, Ref: row.JobRef})
 	_, held = w.ctl.Holds(queue.JobRef{MessageID: "1"})
 	w.equal("held by an old word", held, false)
 	w.equal("dead letters after old words", w.ctl.Stats().DeadLetters, 1)

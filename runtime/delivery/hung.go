@@ -85,7 +85,7 @@ func (p *hungPod) index(seq int64) int {
 }
 
 func (h *hungHandlers) add(p *hungPod, seq int64, locks protocol.Locks) {
-	a := hungAttempt{Locks: locks, guards: h.limiter.guardsOf(locks), seq: seq, graceEnds: h.now + maxHangGrace}
+	a := hungAttempt{Locks: locks, guards: h.limiter.guardsOf(locks), seq: seq, graceEnds: h.now + MaxHangGrace}
 	p.attempts = append(p.attempts, a)
 	h.jobs.backlog.OccupyLimits(a.Key, a.guards)
 	h.pacer.shares.AddAbandoned(h.now, a.Key, 1)

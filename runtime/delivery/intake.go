@@ -197,6 +197,10 @@ func (in *intake) produced(now Now, e *endpoint, m protocol.Produced, digest que
 	if key != 0 {
 		in.storingByKey[key]++
 	}
+	if isNewFailureJob(&m) { // a redrive meanwhile must not start before it has superseded this job
+		h.occupiedName = m.Schedule.Unique
+		in.jobs.backlog.Keys().OccupyName(h.occupiedName)
+	}
 	if in.hasFeatures {
 		h.submitter = m.Submitter
 	}
@@ -230,6 +234,9 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 	}
 	if m.Replaces != nil && !in.hasFeatures {
 		return protocol.RefusedUnsupported, "the flow's queue cannot replace jobs", 0
+	}
+	if isNewFailureJob(&m) && !in.isStillDead(m.Job) {
+		return protocol.RefusedUnavailable, "the job of this failure job has just stopped being a dead letter", in.cfg.RetryInterval
 	}
 	return "", "", 0
 }
@@ -373,6 +380,7 @@ func (in *intake) doneStoring(h *handshake) bool {
 	} else {
 		delete(in.storingByKey, h.limitedKey)
 	}
+	in.jobs.backlog.Keys().VacateName(h.occupiedName)
 	h.job = protocol.Job{}
 	return h.endpoint.attached && h.session == in.session
 }

@@ -63,8 +63,9 @@ type job struct {
 	recalled    bool // from the one place that a shared worker keeps for the flow
 	backedOff   bool // it counts in jobTable.backedOff
 
-	merged        bool // a newer call of its unique name has replaced it
-	wasDeadLetter bool // this Controller has redriven it
+	merged         bool // a newer call of its unique name has replaced it
+	hasFailureTask bool // the write of its dead letter may have asked for a failure job
+	wasDeadLetter  bool // this Controller has redriven it
 }
 
 func newJobOf(meta backlog.Meta, body protocol.Job) *job {

@@ -148,7 +148,7 @@ func (j *job) memory() int64 {
 // forget removes a job that has ended or was packed, and lets the next job of its key start.
 func (t *jobTable) forget(j *job) {
 	if j.dead {
-		t.backlog.AddDeadLetter(j.Key, j.Seq, j.Place)
+		t.backlog.AddDeadLetter(j.asDeadLetter())
 	}
 	t.backlog.Vacate(j)
 	delete(t.byID, j.Body.MessageID)

@@ -59,7 +59,7 @@ func (r *recovery) restore(now Now, rows *PackedRows, state queue.State, alone b
 		return false
 	})
 	for _, dead := range state.DeadKeys {
-		r.jobs.backlog.AddDeadLetter(dead.Key, dead.StoreSeq, dead.Place)
+		r.jobs.backlog.AddDeadLetter(deadLetterOf(dead))
 	}
 	r.settler.restoreCancels(now, rows.cancelled)
 	r.resolveUnseen(now)
@@ -183,12 +183,12 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	r.finishUnseen(now, j)
 }
 
-// deadLetterGone unblocks the key of a dead letter that was dropped or confirmed.
+// deadLetterGone unblocks the key and the name of a dead letter that was dropped, superseded or confirmed.
 func (r *recovery) deadLetterGone(now Now, ref queue.JobRef) {
 	j := r.jobs.named(ref.MessageID)
 	sameJob := j != nil && j.Seq == ref.StoreSeq
 	becomingDeadLetter := sameJob && j.place == settling && j.dead
-	if becomingDeadLetter && j.Key != 0 {
+	if becomingDeadLetter && j.asDeadLetter().Matters() {
 		r.settler.ended(now, j) // the answer to its write is still on its way
 	}
 	r.jobs.backlog.RemoveDeadLetter(ref.StoreSeq)

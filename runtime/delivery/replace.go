@@ -58,9 +58,12 @@ func (s *settler) beginReplacement(m *protocol.Produced) (_ *replacement, retry 
 	if retry := s.mustWait(j, m.Replaces); retry != "" || j != nil && j.place == bound {
 		return nil, retry
 	}
+	unfinished := j != nil || m.Replaces.Status == queue.StatusDeadLettered
+	keepsPlaceInName := unfinished && m.Replaces.Unique != 0
+	keepsPlace := s.cfg.StrictKeys || keepsPlaceInName
 	if m.Replaces.Merge && j != nil {
 		m.Schedule = s.mergedSchedule(j, *m.Schedule)
-	} else if s.cfg.StrictKeys && m.Schedule != nil {
+	} else if keepsPlace && m.Schedule != nil {
 		m.Schedule = new(*m.Schedule)
 		m.Schedule.Place = m.Replaces.Place
 	}

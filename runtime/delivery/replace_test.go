@@ -92,7 +92,7 @@ func TestAReplacedLetterThatIsReportedAsDroppedCountsOnce(t *testing.T) {
 				w.lostReply = func(queue.Batch) error { return errors.New("timeout") }
 			}
 			p.replace("1", "key=k")
-			w.step(Dropped{w.ctl.epoch, queue.JobRef{MessageID: "1", StoreSeq: 1}})
+			w.step(Dropped{Epoch: w.ctl.epoch, Ref: queue.JobRef{MessageID: "1", StoreSeq: 1}})
 			w.lostReply = nil
 			w.advance(time.Minute)
 			w.equal("order and dead letters", []any{a.order, w.ctl.Stats().DeadLetters}, []any{[]string{"1", "2"}, 1})
@@ -105,7 +105,7 @@ func TestAnOutdatedReplacementOfADeadLetterLeavesTheCount(t *testing.T) {
 	p := w.producer(10)
 	p.submit(optionJob("1", "expires=1s"), optionJob("2", "expires=1s"))
 	w.advance(time.Second)
-	w.step(Dropped{w.ctl.epoch, queue.JobRef{MessageID: "1", StoreSeq: 1}})
+	w.step(Dropped{Epoch: w.ctl.epoch, Ref: queue.JobRef{MessageID: "1", StoreSeq: 1}})
 	j := newJob("an id that the queue does not know")
 	p.used++
 	p.send(protocol.Produced{Session: p.session, Token: p.used, Job: j, Replaces: &protocol.Replacement{StoreSeq: 1, Status: queue.StatusDeadLettered}}, digestOf(j))

@@ -380,7 +380,7 @@ func TestDeadLetterBlocksItsStrictKey(t *testing.T) {
 		"redrive": {func(w *world) { w.step(w.redrive(ref)) }, []string{"1", "1", "2"}},
 		"drop": {func(w *world) {
 			w.equal("drop", w.queue.Drop(w.t.Context(), w.ctl.epoch, ref, "test"), nil)
-			w.step(Dropped{w.ctl.epoch, ref})
+			w.step(Dropped{Epoch: w.ctl.epoch, Ref: ref})
 		}, []string{"1", "2"}},
 		"skip": {func(w *world) { w.reconfigure(func(c *ControllerConfig) { c.SkipDeadLetters = true }) }, []string{"1", "2"}},
 	} {

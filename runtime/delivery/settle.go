@@ -191,6 +191,10 @@ func reasonOf(m protocol.Settlement) string {
 // end queues the job's confirm, dead letter or cancellation. Its worker may forget the job only when
 // that is written, so that a crash of this process does not run a finished job again.
 func (s *settler) end(j *job, dead bool) {
+	if dead && s.jobs.backlog.Keys().Outdates(j.asDeadLetter()) {
+		s.supersede(j)
+		return
+	}
 	if j.binding != nil {
 		j.binding.settling++
 	}

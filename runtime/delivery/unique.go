@@ -38,20 +38,17 @@ func (c *Controller) WaitingUnique(name protocol.KeyHash) (WaitingUnique, bool) 
 	return waiting, true
 }
 
-// mergedSchedule gives a submission the place of the waiting job that it replaces, and the earlier start.
+// mergedSchedule gives a submission the place of the waiting job that it replaces, the earlier start and
+// the higher priority.
 func (e *env) mergedSchedule(waiting *job, schedule protocol.Schedule) *protocol.Schedule {
 	schedule.Place = cmp.Or(waiting.Place, waiting.Seq)
+	if waiting.Priority == protocol.PriorityHigh || schedule.Priority == protocol.PriorityLow {
+		schedule.Priority = waiting.Priority
+	}
 	if due := e.wall(waiting.Due()); !waiting.Delayed() {
 		schedule.NotBefore = time.Time{}
 	} else if due.Before(schedule.NotBefore) {
 		schedule.NotBefore = due
 	}
 	return &schedule
-}
-
-// supersede cancels a job that has left the backlog, because a newer one of its name waits. Its
-// retry would otherwise write last.
-func (s *settler) supersede(j *job) {
-	j.pending().cancelAudit = &auditLine{text: "by the producer: superseded by a newer job of its unique name"}
-	s.endCancelled(j)
 }

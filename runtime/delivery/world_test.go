@@ -227,11 +227,24 @@ func (w *world) do(a Action) {
 			return
 		}
 		w.later(func() { w.step(w.resolve(a)) })
+	case SupersedeLetter:
+		w.later(func() { w.supersede(a) })
 	case Failed:
 		w.failed = append(w.failed, a)
 	default:
 		w.t.Fatalf("unknown action %T", a)
 	}
+}
+
+func (w *world) supersede(a SupersedeLetter) {
+	letters, err := w.queue.ListDeadLetters(w.t.Context(), a.StoreSeq-1, 1)
+	if err != nil || len(letters) == 0 {
+		w.t.Fatalf("the dead letter %d is not listed: %v", a.StoreSeq, err)
+	}
+	ref := letters[0].JobRef
+	_, err = w.queue.Apply(w.t.Context(), a.Epoch, queue.Batch{Cancels: []queue.Cancel{{JobRef: ref, Final: true, DeadLetter: true}}})
+	w.equal("superseding", err, nil)
+	w.step(Dropped{Epoch: a.Epoch, Ref: ref, Superseded: true})
 }
 
 // resolve is what a host does about claims of jobs that the Controller does not hold.

@@ -30,6 +30,10 @@ func (d *deadLetters) resolve(a delivery.ResolveClaims) delivery.ClaimsResolved 
 // resolveOnce makes one attempt. Unless it resolves every job, done is false and the event must be
 // discarded.
 func (d *deadLetters) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsResolved, done bool) {
+	// After another load the confirmation is fenced, and the Controller may have halted.
+	if a.Epoch == d.queue.currentEpoch() && d.prepareLateSuccesses(a.Refs) != nil {
+		return event, false
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	event = delivery.ClaimsResolved{Epoch: a.Epoch, PodUID: a.PodUID, BindingID: a.BindingID}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -14,7 +16,7 @@ import (
 )
 
 // deadLetters writes the decisions about dead letters, and reports each to the Controller: an
-// administrator's redrive or drop, or a worker's late confirmation.
+// administrator's redrive or drop, a supersession, or a worker's late confirmation.
 type deadLetters struct {
 	*controllerState
 	step         func(delivery.Event)
@@ -22,12 +24,14 @@ type deadLetters struct {
 	executor     *queueExecutor
 	noteOutcomes func(*queue.Batch)
 	failureJobs  *failureJobs
+	requests     *jobRequests
 
-	// deciding has the dead letters with a redrive or drop in flight. It belongs to the loop.
+	supersessions *semaphore.Weighted
+	// deciding has the dead letters with a redrive, drop or supersession in flight. It belongs to the loop.
 	deciding map[queue.JobRef]bool
 	redrives int // belongs to the loop
 
-	// mu serializes confirmations and drops. Otherwise neither could tell which of them settled a
+	// mu serializes confirmations, drops and supersessions. Otherwise neither could tell which of them settled a
 	// dead letter.
 	mu sync.Mutex
 	// uncertain has the confirmations whose write returned an error but may have succeeded. The next
@@ -63,7 +67,13 @@ func (d *deadLetters) redrive(ctx context.Context, ref queue.JobRef, audit strin
 }
 
 func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) error {
+	ctx, cancel := d.queue.WithTimeout(ctx)
+	defer cancel()
 	return d.decide(ctx, ref, "dropping a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
+		audit, err := d.prepareDrop(ctx, ref, audit)
+		if err != nil {
+			return delivery.Dropped{}, err
+		}
 		return delivery.Dropped{Epoch: epoch, Ref: ref}, d.retryDecision(ref, queue.StatusDropped, func(ctx context.Context) error {
 			d.mu.Lock()
 			defer d.mu.Unlock()
@@ -74,7 +84,7 @@ func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) 
 	})
 }
 
-// decide writes a redrive or drop and reports it to the Controller. The write continues after the
+// decide writes a decision and reports it to the Controller. The write continues after the
 // caller has timed out: if it succeeds and the Controller does not learn of it, the job waits until
 // the next load.
 func (d *deadLetters) decide(ctx context.Context, ref queue.JobRef, doing string, write func(queue.Epoch) (delivery.Event, error)) error {
@@ -123,11 +133,7 @@ func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, writt
 		epoch := d.controller.Stats().Epoch
 		d.deciding[ref] = true
 		d.executor.running.Go(func() {
-			var event delivery.Event
-			err := d.failureJobs.await(ctx)
-			if err == nil {
-				event, err = write(epoch)
-			}
+			event, err := write(epoch)
 			d.loop.post(func() {
 				delete(d.deciding, ref)
 				if _, redriven := event.(delivery.Redriven); redriven && err == nil {
@@ -146,7 +152,7 @@ func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, writt
 
 // retryDecision repeats a write until its outcome is known; after a retriable error it may or may
 // not have happened. If a retry finds no dead letter, the job's status shows whether an earlier
-// attempt succeeded. A dropped job may be compacted by then. A terminal error ends the retries: the
+// attempt succeeded. A settled job may be compacted by then. A terminal error ends the retries: the
 // load that fenced the epoch has seen the outcome, and no retry repairs a damaged row.
 func (d *deadLetters) retryDecision(ref queue.JobRef, becomes string, decide func(context.Context) error) error {
 	var err error
@@ -165,7 +171,8 @@ func (d *deadLetters) retryDecision(ref queue.JobRef, becomes string, decide fun
 			return false
 		}
 		found = found && state.StoreSeq == ref.StoreSeq
-		if found && state.Status == becomes || !found && becomes == queue.StatusDropped {
+		compacted := !found && becomes != queue.StatusStored
+		if compacted || found && state.Status == becomes {
 			err = nil
 		}
 		return true
@@ -219,6 +226,7 @@ func (d *deadLetters) rowOf(ctx context.Context, ref queue.JobRef) (queue.Row, e
 		details, _, err = d.queue.Inspect(ctx, ref.MessageID)
 		row.Schedule = details.Schedule
 		row.Type = details.Type
+		row.Deaths = details.Deaths
 	}
 	return row, err
 }

@@ -6,29 +6,44 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Erase removes the history and the result of a settled job, and keeps its id. audit records who did it
-// and why. It returns ErrNotFound unless ref names a settled job, or the result of a forgotten one.
+// Erase removes the history and the result of a settled job and of its failure jobs, and keeps their ids. audit records
+// who did it and why. It returns ErrNotFound unless ref names a settled job, or the result of a forgotten one.
 func (p *Producer) Erase(ctx context.Context, ref queue.JobRef, audit string) error {
 	ctx, cancel := p.queue.WithTimeout(ctx)
 	defer cancel()
-	epoch, err := p.awaitLastWrite(ctx, ref)
+	job, err := p.deadLetters.describe(ctx, ref)
+	if err != nil {
+		return queueError("erasing a job", err)
+	}
+	if job.Status == queue.StatusStored || job.Status == queue.StatusDeadLettered {
+		return ErrNotFound
+	}
+	// A forgotten job goes with its erasure, so it could not lead to its failure jobs afterwards.
+	if err := p.deadLetters.eraseFailureJobs(ctx, job, audit); err != nil {
+		return err
+	}
+	return p.deadLetters.erase(ctx, ref, audit)
+}
+
+func (d *deadLetters) erase(ctx context.Context, ref queue.JobRef, audit string) error {
+	epoch, err := d.awaitLastWrite(ctx, ref)
 	if err == nil {
-		err = p.queue.Erase(ctx, epoch, ref, audit)
+		err = d.queue.Erase(ctx, epoch, ref, audit)
 	}
 	return queueError("erasing a job", err)
 }
 
 // awaitLastWrite returns the epoch once the Controller has nothing left to write about a job. An attempt
 // that waits for its cause, or a batch whose answer was lost, would bring erased history back.
-func (p *Producer) awaitLastWrite(ctx context.Context, ref queue.JobRef) (queue.Epoch, error) {
+func (d *deadLetters) awaitLastWrite(ctx context.Context, ref queue.JobRef) (queue.Epoch, error) {
 	for {
 		var epoch queue.Epoch
 		var pending bool
-		err := p.loop.call(ctx, func() {
-			if p.live() {
-				held, _ := p.controller.Holds(ref)
-				pending = held == ref || len(p.controller.HeldAttempts(ref)) > 0
-				epoch = p.controller.Stats().Epoch
+		err := d.loop.call(ctx, func() {
+			if d.live() {
+				held, _ := d.controller.Holds(ref)
+				pending = held == ref || len(d.controller.HeldAttempts(ref)) > 0
+				epoch = d.controller.Stats().Epoch
 			}
 		})
 		switch {
@@ -38,7 +53,7 @@ func (p *Producer) awaitLastWrite(ctx context.Context, ref queue.JobRef) (queue.
 			return 0, errNotLoaded
 		case !pending:
 			return epoch, nil
-		case !sleep(ctx, p.loop.clock, retryInitial):
+		case !sleep(ctx, d.loop.clock, retryInitial):
 			return 0, ctx.Err()
 		}
 	}

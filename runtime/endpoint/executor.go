@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -200,7 +201,8 @@ func (p *Producer) noteOutcomes(batch *queue.Batch) {
 	if batch.Callbacks {
 		p.wakeCallbacks()
 	}
-	if len(batch.FailureTasks) > 0 {
+	isFailureJob := func(r queue.DeadLetterRequest) bool { return protocol.IsFailureJob(r.MessageID) }
+	if len(batch.FailureTasks) > 0 || slices.ContainsFunc(batch.DeadLetters, isFailureJob) {
 		p.failureJobs.notify()
 	}
 }

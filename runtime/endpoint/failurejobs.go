@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -25,12 +26,13 @@ const (
 )
 
 // failureJobs stores the job of a protocol.Task.OnFailure for each dead letter. The queue asks for that with
-// a callback, in the write that makes the dead letter. The callback's number is the job's id, so a repeat
+// a callback, in the write that makes the dead letter. The job's id is that of the death, so a repeat
 // after a crash stores nothing.
 type failureJobs struct {
 	maintenance
 	*controllerState
 	submit    func(context.Context, []Submission, func(*submission) error) []Answer
+	drop      func(ctx context.Context, ref queue.JobRef, audit string) error
 	onRemoved func()
 
 	wake chan struct{}
@@ -38,6 +40,7 @@ type failureJobs struct {
 	asked, done atomic.Uint64
 	// resolving counts the claims that are being written, each of which may confirm a dead letter.
 	resolving atomic.Int32
+	owed      owedJobs
 
 	busy  chan struct{} // has one element during a pass, and guards the rest
 	epoch queue.Epoch
@@ -58,7 +61,7 @@ func (f *failureJobs) pending() bool { return f.done.Load() != f.asked.Load() }
 
 func (f *failureJobs) run(ctx context.Context) {
 	f.repeatOnDemand(ctx, f.wake, "storing failure jobs failed", func() error {
-		err := f.catchUp(ctx, f.awaitsLateSuccess)
+		err := f.catchUp(ctx, 0)
 		if err == nil && f.pending() && len(f.wake) == 0 && sleep(ctx, f.clock, heldRecheck) {
 			nudge(f.wake)
 		}
@@ -66,27 +69,32 @@ func (f *failureJobs) run(ctx context.Context) {
 	})
 }
 
-// await returns when no dead letter needs its payload for a failure job any more. It does not wait on a
+// await returns when a dead letter needs its payload for no failure job any more. It does not wait on a
 // full disk, because working dead letters off is a way to make room.
-func (f *failureJobs) await(ctx context.Context) error {
-	if err := f.catchUp(ctx, holdNone); !isFull(err) {
+func (f *failureJobs) await(ctx context.Context, seq int64) error {
+	if err := f.catchUp(ctx, seq); !isFull(err) {
 		return err
 	}
 	return nil
+}
+
+// awaitPass returns when no failure job is being stored that was decided on before the call.
+func (f *failureJobs) awaitPass(ctx context.Context) error {
+	select {
+	case f.busy <- struct{}{}:
+		<-f.busy
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func isFull(err error) bool {
 	return errors.Is(err, queue.ErrFull) || errors.As(err, new(*QueueFullError))
 }
 
-// holdPolicy returns which of the requests that have been read must wait.
-type holdPolicy func(context.Context) (holds func(queue.Callback) bool, _ error)
-
-func holdNone(context.Context) (func(queue.Callback) bool, error) {
-	return func(queue.Callback) bool { return false }, nil
-}
-
-// awaitsLateSuccess keeps a failure task from undoing the work of a handler that ends well after its timeout.
+// awaitsLateSuccess returns which of the requests that have been read must wait. That keeps a failure task
+// from undoing the work of a handler that ends well after its timeout.
 func (f *failureJobs) awaitsLateSuccess(ctx context.Context) (func(queue.Callback) bool, error) {
 	var running []int64
 	var resolving bool
@@ -99,8 +107,9 @@ func (f *failureJobs) awaitsLateSuccess(ctx context.Context) (func(queue.Callbac
 	return func(c queue.Callback) bool { return resolving || slices.Contains(running, c.StoreSeq) }, err
 }
 
-// catchUp stores the failure jobs that the queue has asked for, except those that must wait.
-func (f *failureJobs) catchUp(ctx context.Context, policy holdPolicy) error {
+// catchUp stores the failure jobs that the queue has asked for, except those that must wait. That of the
+// sequence urgent, which may be 0, gets a delay instead.
+func (f *failureJobs) catchUp(ctx context.Context, urgent int64) error {
 	if !f.pending() {
 		return nil
 	}
@@ -111,7 +120,12 @@ func (f *failureJobs) catchUp(ctx context.Context, policy holdPolicy) error {
 		return ctx.Err()
 	}
 	asked := f.asked.Load()
-	err := f.pass(ctx, policy)
+	err := f.pass(ctx, urgent)
+	if err == nil {
+		f.owed.clear()
+	} else if isFull(err) {
+		err = cmp.Or(f.owed.addPending(ctx, f.queue), err)
+	}
 	if err == nil && len(f.held) > 0 {
 		return nil
 	}
@@ -124,9 +138,10 @@ func (f *failureJobs) catchUp(ctx context.Context, policy holdPolicy) error {
 	return err
 }
 
-func (f *failureJobs) pass(ctx context.Context, policy holdPolicy) error {
+func (f *failureJobs) pass(ctx context.Context, urgent int64) error {
 	if epoch := f.queue.currentEpoch(); epoch != f.epoch {
 		f.epoch, f.after, f.held = epoch, 0, nil
+		f.owed.clear()
 	}
 	for {
 		page, _, err := f.queue.ListCallbacks(ctx, f.after, failurePage)
@@ -134,10 +149,10 @@ func (f *failureJobs) pass(ctx context.Context, policy holdPolicy) error {
 			return err
 		}
 		if len(page) == 0 {
-			return f.storeUnlessHeld(ctx, nil, policy)
+			return f.storeUnlessHeld(ctx, nil, urgent)
 		}
 		last := page[len(page)-1].Number
-		if err := f.storeUnlessHeld(ctx, slices.DeleteFunc(page, isForReceiver), policy); err != nil {
+		if err := f.storeUnlessHeld(ctx, slices.DeleteFunc(page, isForReceiver), urgent); err != nil {
 			return err
 		}
 		f.after = last
@@ -145,14 +160,15 @@ func (f *failureJobs) pass(ctx context.Context, policy holdPolicy) error {
 }
 
 // storeUnlessHeld handles new requests together with the held ones.
-func (f *failureJobs) storeUnlessHeld(ctx context.Context, requests []queue.Callback, policy holdPolicy) error {
+func (f *failureJobs) storeUnlessHeld(ctx context.Context, requests []queue.Callback, urgent int64) error {
 	if requests = slices.Concat(f.held, requests); len(requests) == 0 {
 		return nil
 	}
-	holds, err := policy(ctx)
+	mayStillSucceed, err := f.awaitsLateSuccess(ctx)
 	if err != nil {
 		return err
 	}
+	holds := func(c queue.Callback) bool { return mayStillSucceed(c) && c.StoreSeq != urgent }
 	var held, due []queue.Callback
 	for _, request := range requests {
 		if holds(request) {
@@ -162,7 +178,7 @@ func (f *failureJobs) storeUnlessHeld(ctx context.Context, requests []queue.Call
 		}
 	}
 	for len(due) > 0 {
-		stored, err := f.store(ctx, due)
+		stored, err := f.store(ctx, due, mayStillSucceed)
 		if err != nil {
 			return err
 		}
@@ -175,60 +191,95 @@ func (f *failureJobs) storeUnlessHeld(ctx context.Context, requests []queue.Call
 
 func isForReceiver(c queue.Callback) bool { return c.Status != queue.StatusFailureJob }
 
-// store stores the jobs of the first requests, removes those requests, and returns how many.
-func (f *failureJobs) store(ctx context.Context, requests []queue.Callback) (int, error) {
+// store handles the first requests, removes those that are done, and returns how many it has handled.
+func (f *failureJobs) store(ctx context.Context, requests []queue.Callback, delayed func(queue.Callback) bool) (handled int, err error) {
+	var done, submitted []queue.Callback
 	var submissions []Submission
-	var numbers []int64
-	for bytes := 0; len(numbers) < len(requests) && bytes < failureBytes; {
-		request := requests[len(numbers)]
-		numbers = append(numbers, request.Number)
-		s, ok, err := f.submissionFor(ctx, request)
-		if err != nil {
+	schedules := map[string]*protocol.Schedule{}
+	for bytes := 0; handled < len(requests) && bytes < failureBytes; handled++ {
+		request := requests[handled]
+		s, schedule, err := f.prepare(ctx, request)
+		switch {
+		case err != nil:
 			return 0, err
-		}
-		if ok {
+		case schedule == nil:
+			done = append(done, request)
+		default:
+			if delayed(request) {
+				schedule.NotBefore = f.clock.Now().Add(delivery.MaxHangGrace)
+			}
+			submitted = append(submitted, request)
 			submissions = append(submissions, s)
+			schedules[s.Job.MessageID] = schedule
 			bytes += len(s.Job.Payload)
 		}
 	}
-	var err error
-	for _, answer := range f.submit(ctx, submissions, scheduleFailureJob) {
+	setSchedule := func(s *submission) error {
+		if schedule := schedules[s.entry.Job.MessageID]; !schedule.IsZero() {
+			s.schedule = schedule
+		}
+		return nil
+	}
+	for i, answer := range f.submit(ctx, submissions, setSchedule) {
 		if answer.Err == nil {
 			answer.Receipt.Acknowledge()
+			done = append(done, submitted[i])
 		}
 		err = cmp.Or(err, answer.Err)
 	}
-	if err != nil {
-		return 0, err
-	}
-	defer f.onRemoved()
-	return len(numbers), f.queue.RemoveCallbacks(ctx, f.epoch, numbers)
+	return handled, cmp.Or(f.remove(ctx, done), err)
 }
 
-// submissionFor returns false if the dead letter has no payload: a late success has confirmed it, or it is damaged.
-func (f *failureJobs) submissionFor(ctx context.Context, request queue.Callback) (_ Submission, ok bool, _ error) {
-	details, _, err := f.queue.Inspect(ctx, request.MessageID)
-	if err != nil {
-		return Submission{}, false, err
+func (f *failureJobs) remove(ctx context.Context, requests []queue.Callback) error {
+	if len(requests) == 0 {
+		return nil
+	}
+	numbers := make([]int64, len(requests))
+	for i, request := range requests {
+		numbers[i] = request.Number
+		f.owed.remove(request.StoreSeq)
+	}
+	defer f.onRemoved()
+	return f.queue.RemoveCallbacks(ctx, f.epoch, numbers)
+}
+
+// prepare is submissionFor, except that it drops a failure job which has died after its job's erasure.
+func (f *failureJobs) prepare(ctx context.Context, request queue.Callback) (Submission, *protocol.Schedule, error) {
+	if !protocol.IsFailureJob(request.MessageID) {
+		return f.submissionFor(ctx, request)
+	}
+	err := f.drop(ctx, request.JobRef, "by the producer: its job was dropped or erased")
+	if errors.Is(err, ErrNotFound) {
+		err = nil
+	}
+	return Submission{}, nil, err
+}
+
+// submissionFor returns no schedule if the job is no dead letter any more, or is damaged. If it has died
+// again since the request, the failure job is that of its latest death.
+func (f *failureJobs) submissionFor(ctx context.Context, request queue.Callback) (Submission, *protocol.Schedule, error) {
+	letter, _, err := f.queue.Inspect(ctx, request.MessageID)
+	if err != nil || letter.JobRef != request.JobRef || letter.Status != queue.StatusDeadLettered {
+		return Submission{}, nil, err
 	}
 	jobs, err := f.queue.ReadJobs(ctx, []int64{request.StoreSeq})
 	if err == nil {
 		if jobs[0].MessageID == "" {
-			return Submission{}, false, nil
+			return Submission{}, nil, nil
 		}
-		job := failureJobOf(request, jobs[0])
+		job := failureJobOf(request, letter.JobInfo, jobs[0])
 		if err = job.Validate(0); err == nil {
-			return Submission{Job: job, Digest: Digest(job), Submitter: details.Submitter}, true, nil
+			return Submission{Job: job, Digest: Digest(job), Submitter: letter.Submitter}, failureScheduleOf(job, letter.JobInfo), nil
 		}
 	}
 	if errors.As(err, new(*queue.DamagedError)) || errors.Is(err, protocol.ErrInvalid) {
 		f.log.Error(err, "a dead letter gets no failure job", "messageID", request.MessageID)
 		err = nil
 	}
-	return Submission{}, false, err
+	return Submission{}, nil, err
 }
 
-func failureJobOf(request queue.Callback, dead protocol.Job) protocol.Job {
+func failureJobOf(request queue.Callback, letter queue.JobInfo, dead protocol.Job) protocol.Job {
 	oneLine := func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
@@ -238,23 +289,35 @@ func failureJobOf(request queue.Callback, dead protocol.Job) protocol.Job {
 	headers := map[string]string{
 		cloudevents.TypeHeader:       request.Type,
 		protocol.HeaderFailed:        dead.MessageID,
-		protocol.HeaderFailureReason: strings.TrimSpace(strings.Map(oneLine, request.Reason)),
+		protocol.HeaderFailureReason: strings.TrimSpace(strings.Map(oneLine, letter.Reason)),
 	}
 	for _, name := range []string{protocol.HeaderContentType, protocol.HeaderTraceParent} {
 		if value := dead.Headers[name]; value != "" {
 			headers[name] = value
 		}
 	}
-	if key := protocol.KeyOf(dead.Headers); key != "" {
+	key := protocol.KeyOf(dead.Headers)
+	if s := letter.Schedule; s.KeyInherited && s.Key != letter.Type { // from its batch, and not the flow's default
+		key = s.Key
+	}
+	if key != "" {
 		headers[protocol.HeaderKey] = key
 	}
-	return protocol.NewEventJob(protocol.FailureJobPrefix+strconv.FormatInt(request.Number, 10), headers, dead.Data())
+	id := protocol.FailureJobID(letter.StoreSeq, letter.Deaths)
+	if !mayHaveFailureJobs(letter) { // the request is older than format 7, and its job may be stored already
+		id = protocol.FailureJobPrefix + strconv.FormatInt(request.Number, 10)
+	}
+	return protocol.NewEventJob(id, headers, dead.Data())
 }
 
-// scheduleFailureJob puts the job first in its key, so that no dead letter blocks it.
-func scheduleFailureJob(s *submission) error {
-	if key := protocol.KeyOf(s.entry.Job.Headers); key != "" {
-		s.schedule = &protocol.Schedule{Key: key, Place: 1}
+// failureScheduleOf puts the job first in its key, so that no dead letter blocks it.
+func failureScheduleOf(job protocol.Job, letter queue.JobInfo) *protocol.Schedule {
+	schedule := &protocol.Schedule{Key: protocol.KeyOf(job.Headers), Priority: letter.Schedule.Priority}
+	if schedule.Key != "" {
+		schedule.Place = 1
 	}
-	return nil
+	if mayHaveFailureJobs(letter) {
+		schedule.Unique = letter.Schedule.Unique
+	}
+	return schedule
 }

@@ -63,11 +63,12 @@ func (p *Producer) buildParts() {
 	p.ownerRead = newSharedRead[queue.Owner]()
 	p.table = tableKeeper{maintenance: m, changed: make(chan struct{}, 1)}
 	p.failureJobs = failureJobs{
-		maintenance: m, controllerState: state, submit: p.submitChecked, onRemoved: p.wakeCallbacks,
+		maintenance: m, controllerState: state, submit: p.submitChecked, drop: p.deadLetters.drop, onRemoved: p.wakeCallbacks,
 		wake: make(chan struct{}, 1), busy: make(chan struct{}, 1),
 	}
 	p.deadLetters = deadLetters{
 		controllerState: state, step: p.step, queue: p.queue, executor: p.executor, noteOutcomes: p.noteOutcomes, failureJobs: &p.failureJobs,
+		requests: &p.requests, supersessions: semaphore.NewWeighted(concurrentSupersessions),
 		deciding: map[queue.JobRef]bool{}, uncertain: map[confirmationKey]bool{},
 	}
 }

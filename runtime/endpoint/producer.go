@@ -484,6 +484,8 @@ func (p *Producer) execute(action delivery.Action) {
 		}
 	case delivery.ResolveClaims:
 		p.resolve(a)
+	case delivery.SupersedeLetter:
+		p.deadLetters.startSupersession(a)
 	case delivery.Failed:
 		p.failed(a)
 	}

@@ -39,6 +39,8 @@ type ProducerStats struct {
 	BatchesLag bool
 	// FailureJobsMayFollow says that jobs which have ended may yet add the jobs of their failure tasks.
 	FailureJobsMayFollow bool
+	// OwedFailureJobs counts the dead letters whose failure jobs find no room in the queue.
+	OwedFailureJobs int
 	// Intake says whether new jobs are taken and stored jobs are dispatched.
 	Intake delivery.SetIntake
 	// Failure is the terminal failure that this incarnation ended with, nil while it lives.
@@ -146,6 +148,7 @@ func (p *Producer) snapshot() ProducerStats {
 	}
 	hasFailureTasks := slices.ContainsFunc(stats.DeclaredTasks.All(), func(task protocol.Task) bool { return task.OnFailure != "" })
 	stats.FailureJobsMayFollow = hasFailureTasks && (stats.DirtyConfirms > 0 || p.failureJobs.pending())
+	stats.OwedFailureJobs = p.failureJobs.owed.count()
 	stats.QueueAvailable = stats.QueueError == "" && !stats.LoadFailing
 	stats.QueueMessage = stats.QueueError
 	if progress := p.executor.loadProgress.Load(); progress != nil {

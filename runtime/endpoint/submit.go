@@ -3,7 +3,6 @@ package endpoint
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/workpulling/workpulling/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -117,6 +116,7 @@ func (p *Producer) check(s *submission) (err error) {
 	if s.schedule, err = scheduleOf(s.entry.Job, s.entry.Submitter); err != nil || s.entry.Replaces == nil {
 		return err
 	}
+	s.schedule = withUniqueName(s.schedule, s.entry.Replaces.Unique)
 	_, err = protocol.ParseSchedule(s.entry.Job.Headers, p.options.Clock.Now()) // not a repeat, so its options must be valid
 	return err
 }
@@ -141,7 +141,7 @@ func (p *Producer) parseOptions(job protocol.Job, owner string) (*protocol.Sched
 	now := p.options.Clock.Now()
 	schedule, invalid := protocol.ParseSchedule(job.Headers, now)
 	if invalid == nil {
-		return withUniqueName(schedule, job, owner), nil
+		return withUniqueName(schedule, UniqueName(job, owner)), nil
 	}
 	if state, err := p.Lookup(context.Background(), job.MessageID); err == nil && Digest(job) == state.Digest {
 		// If the queue forgets the id before the write, the job must not run without its options.
@@ -171,14 +171,6 @@ func (p *Producer) Submit(ctx context.Context, job protocol.Job, digest queue.Di
 // if it gets no credit within CreditWait. If ctx ends first, it fails with ErrUnavailable and may
 // or may not be stored.
 func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answer {
-	replacesLetter := func(s Submission) bool { return s.Replaces != nil && s.Replaces.Status == queue.StatusDeadLettered }
-	if !slices.ContainsFunc(entries, replacesLetter) {
-		return p.submitChecked(ctx, entries, p.check)
-	}
-	p.failureJobs.notify() // the caller may have seen a dead letter before the loop has
-	if err := p.failureJobs.await(ctx); err != nil {
-		return p.submitChecked(ctx, entries, func(*submission) error { return queueError("storing failure jobs", err) })
-	}
 	return p.submitChecked(ctx, entries, p.check)
 }
 

@@ -39,7 +39,14 @@ type taskRun struct {
 // failureQueue can hold back or fail the steps that follow a dead letter.
 type failureQueue struct {
 	*memory.Queue
-	cannotList, cannotRemove atomic.Bool
+	cannotList, cannotRemove, full atomic.Bool
+}
+
+func (q *failureQueue) Apply(ctx context.Context, epoch queue.Epoch, b queue.Batch) (queue.Result, error) {
+	if q.full.Load() && len(b.Stores) > 0 {
+		return queue.Result{}, queue.ErrFull
+	}
+	return q.Queue.Apply(ctx, epoch, b)
 }
 
 func (q *failureQueue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
@@ -248,7 +255,7 @@ func TestAFailureJobPassesEveryBound(t *testing.T) {
 		<-time.After(time.Second)
 		runs := f.ran("undo")
 		f.want("runs of the failure task and of the blocked job", []int{len(runs), len(f.ran("other"))}, []int{1, 0})
-		f.want("the failure job", runs[0].Job, protocol.Job{MessageID: "||failure|1", Payload: []byte(`{"row":7}`), Headers: map[string]string{
+		f.want("the failure job", runs[0].Job, protocol.Job{MessageID: "||failure|1.1", Payload: []byte(`{"row":7}`), Headers: map[string]string{
 			"ce-type": "undo", protocol.HeaderKey: "k", protocol.HeaderFailed: "bad", protocol.HeaderFailureReason: "bad row",
 		}})
 		callbacks, pending, err := f.producer.ListCallbacks(t.Context(), 0, 10)
@@ -299,7 +306,7 @@ func TestJobsThatExpireWithoutAWorkerGetFailureJobs(t *testing.T) {
 			f.store(taskJob(fmt.Sprint(n), "load", "{}", protocol.HeaderExpires, "1m"))
 		}
 		<-time.After(2 * time.Minute)
-		details, err := f.producer.Inspect(t.Context(), "||failure|1")
+		details, err := f.producer.Inspect(t.Context(), "||failure|1.1")
 		f.want("waiting jobs, and the owner of one", []any{f.stats(t).BacklogJobs, details.Submitter, err}, []any{jobs, "ana", nil})
 	})
 }

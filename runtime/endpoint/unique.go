@@ -32,7 +32,8 @@ func UniqueName(job protocol.Job, owner string) protocol.KeyHash {
 	content.Headers["Owner"] = owner
 	content.Headers["Task"] = cloudevents.TypeOf(job.Headers)
 	digest := Digest(content)
-	return protocol.KeyHash(max(binary.BigEndian.Uint64(digest[:]), 1))
+	name := protocol.KeyHash(max(binary.BigEndian.Uint64(digest[:]), 1))
+	return protocol.NameInKey(name, protocol.KeyOf(job.Headers))
 }
 
 // tellsUniqueJobsApart reports whether a header is content, such as the subject of a CloudEvent.
@@ -44,9 +45,8 @@ func tellsUniqueJobsApart(header string) bool {
 	return protocol.OptionOf(header) == ""
 }
 
-// withUniqueName adds its UniqueName to a job's schedule, which may be nil.
-func withUniqueName(schedule *protocol.Schedule, job protocol.Job, owner string) *protocol.Schedule {
-	name := UniqueName(job, owner)
+// withUniqueName adds a name, which may be 0, to a schedule, which may be nil.
+func withUniqueName(schedule *protocol.Schedule, name protocol.KeyHash) *protocol.Schedule {
 	if name == 0 {
 		return schedule
 	}

@@ -65,6 +65,10 @@ type Job struct {
 	Batch string `json:"batch,omitempty"`
 	// UnfinishedBatches counts the batches that cancelling the job would cancel. It is set with Batch.
 	UnfinishedBatches int `json:"unfinishedBatches,omitzero"`
+	// FailureJob is the id of the job's latest failure job. FailedJob is that of a failure job's dead letter. They are
+	// set along with Batch.
+	FailureJob string `json:"failureJob,omitempty"`
+	FailedJob  string `json:"failedJob,omitempty"`
 	// RunningSince is when the running attempt started.
 	RunningSince time.Time `json:"runningSince,omitzero"`
 	Kept         Kept      `json:"kept,omitzero"`

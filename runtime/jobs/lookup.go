@@ -45,6 +45,17 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 	return job, nil
 }
 
+// FailureLinks returns the ids of a job's latest failure job, and of the job whose failure job it is. Each is
+// empty if there is none, or if the caller may not know it.
+func (s Service) FailureLinks(ctx context.Context, job Record) (failureJob, failedJob string) {
+	failureJob, failedJob = s.Producer.FailureLinks(ctx, job.JobInfo)
+	linked := failureJob != "" || failedJob != ""
+	if !linked || !s.mayKnowJobsOf(ctx, job.Submitter) {
+		return "", ""
+	}
+	return failureJob, failedJob
+}
+
 // SummaryOf returns the part of a job's details that a list has too.
 func SummaryOf(job endpoint.JobDetails) endpoint.JobSummary {
 	summary := endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy}

@@ -38,6 +38,12 @@ type ReplacementPlan struct {
 	made bool
 	// found is the sequence of the job that had the id, or 0.
 	found int64
+	// replaced is the job of Replaces, if it may have failure jobs.
+	replaced *queue.JobInfo
+	// owner, unless nil, is the submitter that the new job keeps, because its unique name covers that.
+	owner *string
+	// unique, unless empty, is the protocol.HeaderUnique that the new job inherits. No digest covers it.
+	unique string
 }
 
 // outdated reports whether an answer means that the id's job has changed since the plan was made, or
@@ -119,7 +125,21 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequ
 	if key := old.Schedule.Key; key != "" && key == protocol.KeyOf(job.Headers) {
 		r.Place = cmp.Or(old.Schedule.Place, old.StoreSeq)
 	}
-	return ReplacementPlan{Replaces: r, found: old.StoreSeq}, nil
+	plan := ReplacementPlan{Replaces: r, found: old.StoreSeq, replaced: &old.JobInfo}
+	return plan, s.keepUniqueName(ctx, &plan, job, old)
+}
+
+// endFailureJobs follows a replacement that is stored. It cannot come first, because a refused one must change
+// nothing. The caller could not repeat it either, so it outlasts the request and only logs an error.
+func (s Service) endFailureJobs(ctx context.Context, e *Entry) {
+	old := e.Plan.replaced
+	if old == nil || old.Deaths == 0 || !e.Known() || e.Stored.StoreSeq == old.StoreSeq {
+		return
+	}
+	if err := s.Producer.EndFailureJobs(context.WithoutCancel(ctx), *old, s.Caller.audit("its job was replaced")); err != nil {
+		s.Log.Error(err, "The failure jobs of a replaced job may keep its arguments; erase them by their ids",
+			"messageID", old.MessageID, "lastFailureJob", protocol.FailureJobID(old.StoreSeq, old.Deaths))
+	}
 }
 
 // checkNamed guards a replacement by full id, which can lie in another account's scope. Such a caller

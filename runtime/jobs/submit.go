@@ -136,8 +136,10 @@ func (s Service) store(ctx context.Context, r *Request, entries []*Entry) {
 	submissions := make([]endpoint.Submission, 0, len(entries))
 	for _, e := range entries {
 		if e.Err == nil && e.Plan.Answer == nil {
+			owner := *cmp.Or(e.Plan.owner, &r.Owner)
+			job := withUniqueOption(e.Job, e.Plan.unique)
 			submissions = append(submissions, endpoint.Submission{
-				Job: e.Job, Digest: e.digest, Submitter: r.Owner, Replaces: e.Plan.Replaces, Schedule: r.stepSchedule,
+				Job: job, Digest: e.digest, Submitter: owner, Replaces: e.Plan.Replaces, Schedule: r.stepSchedule,
 			})
 		}
 	}
@@ -155,6 +157,7 @@ func (s Service) store(ctx context.Context, r *Request, entries []*Entry) {
 		}
 		if e.Receipt != nil {
 			s.applyVerdict(ctx, r, e, e.Receipt.Stored)
+			s.endFailureJobs(ctx, e)
 		} else if e.mayBeRepeat() {
 			s.resolveRepeat(ctx, r, e)
 		}
@@ -219,7 +222,11 @@ func (s Service) replan(ctx context.Context, r Request, entries []*Entry) {
 	for {
 		var again []*Entry
 		for _, e := range entries {
-			if e.Plan.outdated(e.Stored, e.Err) {
+			// The write's answer was lost, and its repeat has found the new job. No plan would name that.
+			replacedAlready := r.OnlySequence != 0 && e.Err == nil && e.Stored.StoreSeq > r.OnlySequence
+			if replacedAlready {
+				e.Stored.Verdict = protocol.StoredNew
+			} else if e.Plan.outdated(e.Stored, e.Err) {
 				e.Acknowledge()
 				*e = Entry{Job: e.Job, File: e.File, digest: e.digest}
 				again = append(again, e)

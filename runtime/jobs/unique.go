@@ -29,9 +29,7 @@ func (s *Server) SubmitUniqueJob(ctx context.Context, r *pb.SubmitUniqueJobReque
 	}
 	job := protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()}
 	if protocol.UniqueOf(job.Headers) == "" {
-		job.Headers = map[string]string{}
-		maps.Copy(job.Headers, r.GetHeaders())
-		job.Headers[protocol.HeaderUnique] = "true"
+		job = withUniqueOption(job, "true")
 	}
 	entries := []Entry{{Job: job, Err: cmp.Or(job.Validate(0), s.admitChosenID(service, job))}}
 	service.Submit(ctx, Request{MustAcknowledge: true}, entries)
@@ -106,6 +104,14 @@ func (s Service) mergeOrStore(ctx context.Context, r Request, e *Entry, schedule
 	merged.Plan = ReplacementPlan{
 		Replaces: &protocol.Replacement{StoreSeq: waiting.StoreSeq, Status: queue.StatusStored, Merge: true}, made: true, found: waiting.StoreSeq,
 	}
+	if !waiting.Undelivered { // it may have been redriven
+		replaced, err := s.Producer.Inspect(ctx, waiting.Job.MessageID)
+		if err != nil && !errors.Is(err, endpoint.ErrNotFound) {
+			e.Err = err
+			return 0, false
+		}
+		merged.Plan.replaced = &replaced.JobInfo
+	}
 	s.store(ctx, &r, []*Entry{&merged})
 	startedMeanwhile := merged.Known() && merged.Stored.Verdict != protocol.StoredNew
 	if startedMeanwhile || merged.Plan.outdated(merged.Stored, merged.Err) {
@@ -143,6 +149,54 @@ func (s Service) answerRepeat(ctx context.Context, r Request, e *Entry, name pro
 	}
 	s.applyVerdict(ctx, &r, e, stored)
 	return true
+}
+
+// keepUniqueName completes the plan of a replacement, so that the new job stays among the jobs of the old
+// one's name, whoever submits it. Content that the name covers is hashed again, under the old owner.
+func (s Service) keepUniqueName(ctx context.Context, plan *ReplacementPlan, job protocol.Job, old Record) error {
+	name := old.Schedule.Unique
+	if name == 0 {
+		return nil
+	}
+	if protocol.UniqueOf(job.Headers) == "" {
+		stored, err := s.Producer.ReadJob(ctx, old.StoreSeq)
+		unreadable := errors.Is(err, endpoint.ErrNotFound) || errors.As(err, new(*queue.DamagedError))
+		if err != nil && !unreadable {
+			return err
+		}
+		plan.unique = protocol.UniqueOf(stored.Headers)
+		job = withUniqueOption(job, plan.unique)
+	}
+	r := plan.Replaces
+	option := protocol.UniqueOf(job.Headers)
+	ownerForgotten := old.Status == queue.StatusDropped
+	if option == "true" && ownerForgotten {
+		return nil
+	}
+	if option == "" || ownerForgotten {
+		r.Unique = name
+		return nil
+	}
+	plan.owner = &old.Submitter
+	r.Unique = endpoint.UniqueName(job, old.Submitter)
+	unfinished := old.Status == queue.StatusStored || old.Status == queue.StatusDeadLettered
+	if unfinished && r.Unique == name {
+		r.Place = cmp.Or(old.Schedule.Place, old.StoreSeq)
+	}
+	return nil
+}
+
+// withUniqueOption returns a job with a value of protocol.HeaderUnique, unless that is empty.
+func withUniqueOption(job protocol.Job, option string) protocol.Job {
+	if option == "" {
+		return job
+	}
+	headers := map[string]string{}
+	maps.Copy(headers, job.Headers)
+	maps.DeleteFunc(headers, func(name, _ string) bool { return protocol.OptionOf(name) == protocol.HeaderUnique })
+	headers[protocol.HeaderUnique] = option
+	job.Headers = headers
+	return job
 }
 
 // withIDOf returns a job with the id of another, also among its CloudEvents attributes.

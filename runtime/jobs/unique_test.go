@@ -306,7 +306,8 @@ func TestWhatAUniqueNameCovers(t *testing.T) {
 		"the key":             {job("true", object), job("true", object, protocol.HeaderKey, "tenant"), false},
 		"the key's spelling":  {job("true", object, "ce-workpullingkey", "k"), job("true", object, protocol.HeaderKey, "k"), true},
 		"other options":       {job("true", object), job("true", object, protocol.HeaderDelay, "5", protocol.HeaderPriority, "low"), true},
-		"a named job's rest":  {job("name=x", "1"), job("name=x", "2", protocol.HeaderKey, "k"), true},
+		"a named job's rest":  {job("name=x", "1"), job("name=x", "2", protocol.HeaderPriority, "low"), true},
+		"a named job's key":   {job("name=x", "1", protocol.HeaderKey, "a"), job("name=x", "1", protocol.HeaderKey, "b"), false},
 		"a named job's task":  {job("name=x", "1"), job("name=x", "1", "ce-type", "other"), false},
 		"a name that is true": {job("true", object), job("name=true", object), false},
 	} {

@@ -47,7 +47,7 @@ type Schedule struct {
 	// sets it: a job inherits it from the one that it replaces.
 	Place int64
 	// Unique, unless 0, stands for the name of a unique job. The producer computes it, because it
-	// covers the job's owner.
+	// covers the job's owner. A job without one gets a PrivateName when it dies with a failure task.
 	Unique KeyHash
 	// Held keeps a final step from starting until it is rescheduled. No header sets it.
 	Held bool
@@ -60,8 +60,10 @@ type Replacement struct {
 	// StoreSeq and Status, one of the queue package's, are those that the job must still have.
 	StoreSeq int64
 	Status   string
-	// Place is the Schedule.Place of the new job if its key is strict.
+	// Place is the Schedule.Place of the new job if its key is strict, or if it takes the unique name of an unfinished job.
 	Place int64
+	// Unique, unless 0, is the Schedule.Unique of the new job, whatever its headers say.
+	Unique KeyHash
 	// Merge marks a newer call of a unique job that waits. The new job keeps that one's place and the
 	// earlier start, and the callers who wait for it go on waiting.
 	Merge bool
@@ -87,4 +89,19 @@ func HashKey(key string) KeyHash {
 	}
 	sum := sha256.Sum256([]byte(key))
 	return KeyHash(max(binary.BigEndian.Uint64(sum[:]), 1))
+}
+
+// NameInKey returns the unique name that a name has among the jobs of a key, so that the calls of two
+// tenants never merge. The result is stored, so it must not change between releases.
+func NameInKey(name KeyHash, key string) KeyHash {
+	if key == "" {
+		return name
+	}
+	return HashKey(string(binary.BigEndian.AppendUint64(nil, uint64(name))) + key)
+}
+
+// PrivateName returns the unique name that the job with a store sequence shares with its failure
+// jobs and its replacements, if it has no other. No key is empty, so it is no NameInKey.
+func PrivateName(seq int64) KeyHash {
+	return HashKey(string(binary.BigEndian.AppendUint64(nil, uint64(seq))))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 )
 
 // Bounds of a TaskTable.
@@ -13,12 +12,6 @@ const (
 	MaxLimitedTasks   = 255
 	MaxTaskTableBytes = 64 << 10
 )
-
-// FailureJobPrefix starts the id of each job of a Task.OnFailure. No submitter can use it.
-const FailureJobPrefix = "||failure|"
-
-// IsFailureJob reports whether an id is that of a job of a Task.OnFailure.
-func IsFailureJob(id string) bool { return strings.HasPrefix(id, FailureJobPrefix) }
 
 // Task is what a worker declares about the jobs of one CloudEvents type. A zero field sets no limit.
 type Task struct {

@@ -47,7 +47,10 @@ type FeatureQueue interface {
 
 	// Erase removes the history and the result of a settled job, and keeps the tombstone; audit says who
 	// and why. It can be repeated, and needs no room for new jobs. It returns ErrNotFound unless ref names
-	// a tombstone or a forgotten job.
+	// a tombstone, a forgotten job or a stored failure job.
+	//
+	// A stored failure job gets Row.EraseAtEnd. It then keeps no history and no result. If it becomes a
+	// dead letter, that write adds a Callback with StatusFailureJob for it, which asks for its drop.
 	Erase(ctx context.Context, epoch Epoch, ref JobRef, audit string) error
 
 	// ReadResult finds a result by its job's id.

@@ -17,12 +17,14 @@ type Reschedule struct {
 	Audit string
 }
 
-// Cancel records the request to cancel a stored job. It is ignored for any other job. It needs
-// a FeatureQueue.
+// Cancel records the request to cancel a stored job. It is ignored for any other job, except as
+// DeadLetter says. It needs a FeatureQueue.
 type Cancel struct {
 	JobRef
 	// Final also settles the job as cancelled. Until then a Confirm can still settle it.
 	Final bool
+	// DeadLetter makes a Final cancellation apply to a dead letter instead of a stored job.
+	DeadLetter bool
 	// Audit, unless empty, adds an AuditCancel line if this is the job's first request.
 	Audit string
 }
@@ -72,12 +74,15 @@ type JobAttempt struct {
 	Attempt
 }
 
-// DeadKey is the key of one dead letter.
+// DeadKey is the key and the unique name of one dead letter. One of them may be 0.
 type DeadKey struct {
 	Key      protocol.KeyHash
 	StoreSeq int64
-	// Place is the job's protocol.Schedule.Place.
-	Place int64
+	// Place and Unique are those of the job's protocol.Schedule.
+	Place  int64
+	Unique protocol.KeyHash
+	// FailureJob is as protocol.IsFailureJob says. Legacy marks a unique job that died before format 7.
+	FailureJob, Legacy bool
 }
 
 // JobInfo describes a job in any state, without its payload. A volatile queue may forget the

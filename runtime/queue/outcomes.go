@@ -106,5 +106,5 @@ type Callback struct {
 const StatusBatchCompleted = "batch-completed"
 
 // StatusFailureJob marks a Callback that asks the producer itself for a copy of a dead letter, as a job of the
-// task in Type. No receiver gets it.
+// task in Type. If the dead letter is a failure job, it asks for its drop instead. No receiver gets it.
 const StatusFailureJob = "failure-job"

@@ -121,7 +121,8 @@ type Batch struct {
 	// cancelled. It needs a FeatureQueue.
 	Callbacks bool
 	// FailureTasks adds a Callback with StatusFailureJob for each job that this batch dead-letters, if its type
-	// is a key and it is no failure job itself. The value becomes the Type. The caller must never change the map.
+	// is a key and it is no failure job itself. The value becomes the Type. The job gets a protocol.PrivateName,
+	// unless it has a unique name. The caller must never change the map.
 	FailureTasks map[string]string
 	// Workers replaces the recorded worker incarnations (State.Workers), unless it is nil. An empty list records that there are none.
 	// It is a hint for the next Load, never authority; a volatile queue may forget it.
@@ -163,6 +164,8 @@ type Row struct {
 	Started bool
 	// EraseAtEnd marks a job that is to keep no arguments once it has ended.
 	EraseAtEnd bool
+	// LegacyName is set for a unique job that was stored before format 7, and not redriven since.
+	LegacyName bool
 }
 
 // State is what Load restores besides the rows.
@@ -179,7 +182,7 @@ type State struct {
 	Secret Secret
 	// Workers are the incarnations that Batch.Workers recorded last.
 	Workers []protocol.Incarnation
-	// DeadKeys has an element for each dead letter with a key, in ascending sequence.
+	// DeadKeys has an element for each dead letter with a key or a unique name, in ascending sequence.
 	DeadKeys []DeadKey
 }
 

@@ -58,6 +58,8 @@ type Record struct {
 	Deaths          int
 	EraseAtEnd      bool
 	Started         bool
+	// NameHasKey says that Schedule.Unique is a protocol.NameInKey. Before format 7 it was not.
+	NameHasKey bool
 
 	// Type is that of a settled job. Any other has it in its headers.
 	Type string

@@ -67,6 +67,34 @@ func (w *flow) decideAbout(l *life, f Fault) {
 	d.try()
 }
 
+// supersede cancels a dead letter for a newer job of its name. It begins again until the job is none any more.
+func (p *producer) supersede(a delivery.SupersedeLetter) {
+	w := p.w
+	f := w.ledger.bySeq[a.StoreSeq]
+	if p.epoch != a.Epoch || f == nil || !f.dead {
+		return
+	}
+	w.plan(100*time.Millisecond+w.upTo(time.Second), func() { p.receive(func() { p.supersede(a) }) })
+	if _, held := p.machine.Holds(f.ref); held || p.deciding[f.ref] {
+		return
+	}
+	batch := queue.Batch{Cancels: []queue.Cancel{{JobRef: f.ref, Final: true, DeadLetter: true}}, Callbacks: p.machine.KeepsCallbacks()}
+	d := &decision{p: p, epoch: a.Epoch, ref: f.ref, becomes: queue.StatusCancelled}
+	p.deciding[d.ref] = true
+	d.commit = func(d *decision) error {
+		if _, status := w.store.lookup(d.ref); status != queue.StatusDeadLettered {
+			return queue.ErrNotFound
+		}
+		result, err := w.store.apply(d.epoch, batch)
+		w.ledger.applied(p, d.epoch, batch, result, err)
+		return err
+	}
+	d.event = func(d *decision) delivery.Event {
+		return delivery.Dropped{Epoch: d.epoch, Ref: d.ref, Superseded: true}
+	}
+	d.try()
+}
+
 func (d *decision) try() {
 	w := d.p.w
 	if d.done {
@@ -87,7 +115,7 @@ func (d *decision) answered(err error) {
 	case errors.Is(err, queue.ErrNotFound):
 		d.end()
 		row, status := w.store.lookup(d.ref)
-		if !d.doubt || status != d.becomes && (status != "" || d.becomes != queue.StatusDropped) {
+		if !d.doubt || status != d.becomes && (status != "" || d.becomes == queue.StatusStored) {
 			return
 		}
 		d.row = row

@@ -78,6 +78,10 @@ func (l *ledger) partsApplied(b queue.Batch) {
 
 func (l *ledger) cancelled(c queue.Cancel) {
 	f := l.life(c.JobRef)
+	if f != nil && c.DeadLetter {
+		l.letterSuperseded(f)
+		return
+	}
 	if f == nil || f.settled {
 		return
 	}

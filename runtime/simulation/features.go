@@ -44,6 +44,7 @@ const (
 	metReplacedLetter = "dead letter replaced"
 
 	metTaskLimitReached = "task's limit reached"
+	metSupersededLetter = "dead letter superseded"
 	metSuperseded       = "unique job superseded"
 	metFailureJob       = "failure job asked for"
 	metStartRecorded    = "single start recorded"
@@ -55,7 +56,7 @@ var Situations = []string{
 	metClockStep, metLimitsChanged, metScheduled, metStoredDelay, metRunNow, metExpired, metLimitReached,
 	metBlockedKey, metOvertaking, metFailingKey, metCancelled, metHandlerTold, metSuccessStood, metResult, metLargeResult,
 	metCallback, metResumed, metFenced, metSettlingLimit, metAcceptWaited, metReplaced, metReplacedLetter,
-	metTaskLimitReached, metSuperseded, metFailureJob, metStartRecorded, metTaskAttemptsUsed,
+	metTaskLimitReached, metSuperseded, metSupersededLetter, metFailureJob, metStartRecorded, metTaskAttemptsUsed,
 }
 
 // maxResult is the result limit of the flows that keep results. Handlers exceed it on purpose.

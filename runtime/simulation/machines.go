@@ -18,6 +18,7 @@ type Controller interface {
 	Snapshot(into *delivery.Stats)
 	Holds(ref queue.JobRef) (queue.JobRef, bool)
 	Unsent() iter.Seq2[string, protocol.Delivery]
+	KeepsCallbacks() bool
 }
 
 // Consumer is what a simulated worker process hosts.

@@ -204,6 +204,8 @@ func (p *producer) do(action delivery.Action) {
 	case delivery.JobSettled:
 	case delivery.ResolveClaims:
 		p.resolve(a)
+	case delivery.SupersedeLetter:
+		p.supersede(a)
 	case delivery.Failed:
 		p.fail(a)
 	default:

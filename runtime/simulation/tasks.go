@@ -96,11 +96,22 @@ func (f *life) task() string { return cloudevents.TypeOf(f.job.Headers) }
 // superseded reports whether a newer job of f's unique name has been stored.
 func (l *ledger) superseded(f *life) bool {
 	for _, other := range l.bySeq {
-		if f.sharesName(other) && f.precedes(other) {
+		isNewer := f.precedes(other) || f.ref.StoreSeq < other.ref.StoreSeq
+		if f.sharesName(other) && isNewer {
 			return true
 		}
 	}
 	return false
+}
+
+// letterSuperseded books the cancellation of a dead letter.
+func (l *ledger) letterSuperseded(f *life) {
+	if !l.superseded(f) {
+		l.w.violate("unique", "the dead letter %v is cancelled, and its name has no newer job", f.ref)
+	}
+	l.w.meet(metSupersededLetter)
+	l.dropped(f)
+	l.outcomes = append(l.outcomes, outcome{f.ref, queue.StatusCancelled})
 }
 
 func (f *life) sharesName(other *life) bool {
@@ -236,9 +247,25 @@ func (v *taskView) checkName(f *life) {
 	if i := slices.IndexFunc(v.features.mayRunBeside(f, nil), f.sharesName); i >= 0 {
 		v.w.violate("unique", "%s dispatches %v beside another job of its name", v.p.name, f.ref)
 	}
+	if older := v.w.ledger.olderLetter(f); older != nil {
+		v.w.violate("unique", "%s dispatches %v, although a redrive of %v could write after it", v.p.name, f.ref, older.ref)
+	}
 	for _, other := range v.w.ledger.open {
 		if f.sharesName(other) && other.precedes(f) && other.holder == v.controllerView && !other.untold {
 			v.w.violate("unique", "%s dispatches %v before %v of the same name has ended", v.p.name, f.ref, other.ref)
 		}
 	}
+}
+
+// olderLetter returns the oldest dead letter that f supersedes, or nil.
+func (l *ledger) olderLetter(f *life) *life {
+	if f.schedule.Unique == 0 {
+		return nil
+	}
+	for seq := range f.ref.StoreSeq {
+		if other := l.bySeq[seq]; other != nil && other.dead && f.sharesName(other) {
+			return other
+		}
+	}
+	return nil
 }

@@ -76,6 +76,7 @@ func (i *Intake) lookUp(w http.ResponseWriter, r *http.Request, s jobs.Service) 
 	if r.URL.Query().Get("include") == "batch" {
 		view.Batch = s.BatchOf(r.Context(), job.JobRef)
 		view.UnfinishedBatches = s.Producer.Batches().UnfinishedBatches(r.Context(), job.MessageID)
+		view.FailureJob, view.FailedJob = s.FailureLinks(r.Context(), job)
 	}
 	writeJSON(w, http.StatusOK, typeJSON, view)
 	return nil
@@ -182,6 +183,9 @@ func writePayload(w http.ResponseWriter, job protocol.Job, filename string) {
 		if strings.HasPrefix(name, protocol.HeaderCloudEvent) {
 			w.Header().Set(name, cloudevents.EncodeAttribute(value))
 		}
+	}
+	if option := protocol.UniqueOf(job.Headers); option != "" {
+		w.Header().Set(headerUnique, cloudevents.EncodeAttribute(option))
 	}
 	download(w, job.Headers[protocol.HeaderContentType], filename, job.Data())
 }

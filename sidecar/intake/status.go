@@ -55,6 +55,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	view := flowreport.Status{
 		State: report.State, Session: stats.Session, Problems: append([]flowstate.Problem{}, flow.Problems(report)...),
 		Stall: report.StallMessage, CallbackFailure: report.CallbackMessage, PendingCallbacks: report.PendingCallbacks,
+		OwedFailureJobs: report.OwedFailureJobs,
 		Totals: jobjson.Totals{
 			Stored: stats.Accepted, Confirmed: stats.Confirmed, FailedAttempts: stats.Nacked, DeadLettered: stats.DeadLettered, Cancelled: stats.Cancelled,
 		},

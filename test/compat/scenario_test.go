@@ -303,11 +303,17 @@ func (s *scenario) leaveLimitedJobs(r *run) {
 	}
 	r.awaitState(f, deadLettered, r.submit(f, booking("dead", rejectedPayload).with("Key", "tenant"))...)
 	r.eventually(func() int {
-		answer, err := r.request(f, http.MethodGet, jobPath(protocol.FailureJobPrefix+"1"), nil, nil)
+		answer, err := r.request(f, http.MethodGet, "jobs?id="+url.QueryEscape(protocol.FailureJobPrefix), nil, nil)
 		if err != nil {
 			return 0
 		}
-		return decode[jobState](s.t, answer).Attempts
+		attempts := 0
+		for _, job := range decode[struct {
+			Items []jobState `json:"items"`
+		}](s.t, answer).Items {
+			attempts += job.Attempts
+		}
+		return attempts
 	}).Should(gomega.Equal(1), "the attempts of the failure job")
 	for n, name := range []string{"true", "name=article-7"} {
 		call := func(id string) *submission {

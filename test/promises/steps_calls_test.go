@@ -134,7 +134,12 @@ func (w *world) newReplacement(old *call, s step) *call {
 		o.account, o.region = s.options[0].account, s.options[0].region
 	}
 	c := w.newCall(o)
-	c.isReplacement, c.isRow, c.batch, c.turn = true, old.isRow, old.batch, old.turn
+	c.isReplacement, c.isRow, c.batch = true, old.isRow, old.batch
+	unfinished := old.state == queue.StatusStored || old.state == queue.StatusDeadLettered
+	inStrictKey := w.strictKeys && old.key != ""
+	if unfinished || inStrictKey {
+		c.turn = old.turn
+	}
 	return c
 }
 

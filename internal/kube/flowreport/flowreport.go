@@ -19,6 +19,7 @@ type Status struct {
 	BlockedKeys      int              `json:"blockedKeys"`
 	KeepsResults     bool             `json:"keepsResults"`
 	PendingCallbacks int64            `json:"pendingCallbacks"`
+	OwedFailureJobs  int64            `json:"owedFailureJobs,omitempty"`
 	Workers          []jobjson.Worker `json:"workers"`
 	Sources          []jobjson.Source `json:"sources,omitempty"`
 	LoweredLimits    []string         `json:"loweredLimits,omitempty"`

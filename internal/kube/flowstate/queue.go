@@ -163,7 +163,15 @@ func (f Flow) lackOfRoom(p Problem, s *protocolv1.FlowStats) Problem {
 		p.Cause += fmt.Sprintf(" (of %s, it uses %s)", sizeText(s.GetVolume().GetSizeBytes()), strings.Join(parts, ", "))
 		p.Remedy = contents[0].remedy + ", or " + enlarge
 	}
+	if owed := s.GetOwedFailureJobs(); owed > 0 {
+		p.Cause += "; " + OwedFailureJobs(owed)
+	}
 	return p
+}
+
+// OwedFailureJobs says what a full queue means for the failure jobs of some dead letters.
+func OwedFailureJobs(count int64) string {
+	return Count(count, "failure job waits", "failure jobs wait") + " for room, and a dead letter that is dropped before there is room loses its failure job"
 }
 
 // content is one kind of data on a volume, and the way to remove it.
@@ -207,7 +215,9 @@ func (f Flow) otherRecords(s *protocolv1.FlowStats, bytes int64) content {
 		remedies = append(remedies, "close open batches with "+f.Command("workpulling batches close "+f.Name+" BATCH"))
 	}
 	add(s.GetDeadLetters(), "dead letter", "dead letters", "redrive or drop dead letters")
-	add(s.GetPendingCallbacks(), "pending callback", "pending callbacks", "check the receiver of spec.callback")
+	if s.GetOwedFailureJobs() == 0 { // otherwise they are, or include, the requests for those jobs
+		add(s.GetPendingCallbacks(), "pending callback", "pending callbacks", "check the receiver of spec.callback")
+	}
 	add(s.GetInFlight(), "job at a worker", "jobs at workers", "let the workers finish")
 	if s.GetBacklogJobs() > 0 { // a small job's record is larger than its payload
 		remedies = append(remedies, "add workers")

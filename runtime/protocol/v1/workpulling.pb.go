@@ -4153,6 +4153,8 @@ type FlowStats struct {
 	Jobs *JobCounts `protobuf:"bytes,52,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// pending_callbacks are outcomes that the callback has not delivered yet.
 	PendingCallbacks int64 `protobuf:"varint,53,opt,name=pending_callbacks,json=pendingCallbacks,proto3" json:"pending_callbacks,omitempty"`
+	// owed_failure_jobs counts the dead letters whose failure jobs find no room in the queue.
+	OwedFailureJobs int64 `protobuf:"varint,135,opt,name=owed_failure_jobs,json=owedFailureJobs,proto3" json:"owed_failure_jobs,omitempty"`
 	// callback_message says why callbacks fail; empty otherwise.
 	CallbackMessage string `protobuf:"bytes,54,opt,name=callback_message,json=callbackMessage,proto3" json:"callback_message,omitempty"`
 	// sources has one entry for each source in the producer's document. Their known depths are part of
@@ -4585,6 +4587,13 @@ func (x *FlowStats) GetJobs() *JobCounts {
 func (x *FlowStats) GetPendingCallbacks() int64 {
 	if x != nil {
 		return x.PendingCallbacks
+	}
+	return 0
+}
+
+func (x *FlowStats) GetOwedFailureJobs() int64 {
+	if x != nil {
+		return x.OwedFailureJobs
 	}
 	return 0
 }
@@ -7241,7 +7250,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xb5\x1e\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xe2\x1e\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7292,7 +7301,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x05level\x18r \x01(\x05R\x05level\x12\"\n" +
 	"\fcapabilities\x183 \x03(\tR\fcapabilities\x12-\n" +
 	"\x04jobs\x184 \x01(\v2\x19.workpulling.v1.JobCountsR\x04jobs\x12+\n" +
-	"\x11pending_callbacks\x185 \x01(\x03R\x10pendingCallbacks\x12)\n" +
+	"\x11pending_callbacks\x185 \x01(\x03R\x10pendingCallbacks\x12+\n" +
+	"\x11owed_failure_jobs\x18\x87\x01 \x01(\x03R\x0fowedFailureJobs\x12)\n" +
 	"\x10callback_message\x186 \x01(\tR\x0fcallbackMessage\x126\n" +
 	"\asources\x187 \x03(\v2\x1c.workpulling.v1.SourceStatusR\asources\x129\n" +
 	"\bposition\x188 \x01(\v2\x1d.workpulling.v1.QueuePositionR\bposition\x126\n" +

@@ -109,6 +109,7 @@ func Run(t *testing.T, b Backend) {
 		{"Combinations", combinations},
 		{"Replacements", replacements()},
 		{"Erasures", erasures},
+		{"UniqueNames", uniqueNames},
 	}
 	if !b.Volatile { // these groups are about stored bytes
 		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots})

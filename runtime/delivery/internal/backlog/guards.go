@@ -26,14 +26,14 @@ func (b *Backlog[J]) Relinquish(j J) {
 // OccupyLimits counts a handler without a job against all limits of the job that it ran, until VacateLimits.
 func (b *Backlog[J]) OccupyLimits(key protocol.KeyHash, g schedule.Guards) {
 	b.index.Occupy(key)
-	b.index.OccupyName(g.Name)
+	b.index.AbandonName(g.Name, 1)
 	b.index.Acquire(g)
 }
 
 // VacateLimits undoes OccupyLimits.
 func (b *Backlog[J]) VacateLimits(key protocol.KeyHash, g schedule.Guards) {
 	b.index.Vacate(key)
-	b.index.VacateName(g.Name)
+	b.index.AbandonName(g.Name, -1)
 	b.index.Release(g)
 }
 

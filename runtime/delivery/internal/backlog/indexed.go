@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
-	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // indexed is the part of a Backlog that holds the jobs with options, and those that were stored or
@@ -85,10 +84,8 @@ func (b *Backlog[J]) Vacate(j J) {
 	}
 }
 
-// AddDeadLetter records a dead letter, which may block its key.
-func (b *Backlog[J]) AddDeadLetter(key protocol.KeyHash, seq, place int64) {
-	b.index.AddDeadLetter(key, seq, place)
-}
+// AddDeadLetter records a dead letter, which may block its key or be superseded.
+func (b *Backlog[J]) AddDeadLetter(d schedule.DeadLetter) { b.index.AddDeadLetter(d) }
 
 // RemoveDeadLetter forgets a dead letter, if it is known.
 func (b *Backlog[J]) RemoveDeadLetter(seq int64) { b.index.RemoveDeadLetter(seq) }
@@ -248,13 +245,14 @@ func (m *Meta) indexJob(messageID string) schedule.Job {
 	return schedule.Job{
 		Seq: m.Seq, Size: m.Size, Attempts: m.Attempts, Uncounted: m.Uncounted, Reloaded: m.Reloaded, Retrying: m.Retrying,
 		Priority: m.Priority, Key: m.Key, Place: m.Place, Expires: m.Expires, Wait: m.Wait, Guards: m.Guards, Type: m.Type, IDHash: hashID(messageID),
+		Role: m.Role,
 	}
 }
 
 func metaOfIndexed(j schedule.Job) Meta {
 	return Meta{
 		Seq: j.Seq, Size: j.Size, Attempts: j.Attempts, Uncounted: j.Uncounted, Reloaded: j.Reloaded, Retrying: j.Retrying,
-		Priority: j.Priority, Key: j.Key, Place: j.Place, Expires: j.Expires, Wait: j.Wait, Guards: j.Guards, Type: j.Type,
+		Priority: j.Priority, Key: j.Key, Place: j.Place, Expires: j.Expires, Wait: j.Wait, Guards: j.Guards, Type: j.Type, Role: j.Role,
 	}
 }
 

@@ -34,6 +34,8 @@ type Meta struct {
 	Expires int64
 	// Wait is the reason for the job's latest delay. A job in a Packed has no delay, and loses it.
 	Wait waits.Reason
+	// Role matters only with a Guards.Name.
+	Role schedule.Role
 }
 
 // HasOptions reports whether the job has a priority, a key, a place, an expiry or Guards.
@@ -110,6 +112,7 @@ func MetaOfRow(row queue.Row) Meta {
 		m.Wait = waits.Backoff
 	}
 	m.SetOptions(&row.Schedule)
+	m.Role = RoleOf(protocol.IsFailureJob(row.MessageID), row.LegacyName)
 	return m
 }
 
@@ -118,7 +121,19 @@ func MetaOfStored(job protocol.Job, result queue.StoreResult) Meta {
 	return Meta{
 		Seq: result.StoreSeq, Size: int32(len(job.Payload)), Type: HashType(cloudevents.TypeOf(job.Headers)),
 		Reloaded: result.Verdict != protocol.StoredNew, Wait: waits.StartTime,
+		Role: RoleOf(protocol.IsFailureJob(job.MessageID), false),
 	}
+}
+
+// RoleOf returns the role of a job or a dead letter.
+func RoleOf(failureJob, legacy bool) schedule.Role {
+	switch {
+	case failureJob:
+		return schedule.FailureJob
+	case legacy:
+		return schedule.Legacy
+	}
+	return schedule.Call
 }
 
 // Flags in the low bits of the packed size. Optional fields take no room unless their flag is set.

@@ -101,7 +101,8 @@ func TestEveryFieldOfMetaSurvivesPacking(t *testing.T) {
 		if got := metaOfIndexed(want.indexJob("")); got != want {
 			t.Errorf("the index returns %+v, want %+v", got, want)
 		}
-		if want.HasOptions() || want.Wait != 0 { // such a job is only ever in the index, or in memory
+		// Such a job is only ever in the index, or in memory. A role matters only with a name.
+		if want.HasOptions() || want.Wait != 0 || want.Role != 0 {
 			continue
 		}
 		if rest := got.readFrom(want.appendTo(nil, 0), 0); got != want || len(rest) > 0 {

@@ -32,6 +32,7 @@ type Job struct {
 	// Retrying jobs count in Counts.Retrying.
 	Retrying, Reloaded bool
 	Guards             Guards
+	Role               Role
 }
 
 // Behind and a place make the Job.Place of a job that is not in the order of its key yet.
@@ -105,12 +106,15 @@ const (
 	reloaded flags = 1 << iota
 	retrying
 	placed     // see addPlaced
-	superseded // see Superseded
+	superseded // see Superseded and OutdatedLetters
+	failureJob // see Role
+	legacy     // likewise
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }
 
-func (j Job) flags() (f flags) {
+func (j Job) flags() flags {
+	f := j.Role.flags()
 	if j.Reloaded {
 		f |= reloaded
 	}
@@ -148,9 +152,11 @@ type Index struct {
 	names  table[nameLock, lockID, *nameLock]
 	values table[valueLock, lockID, *valueLock]
 	// followed has the sequences of the jobs that have got a newer neighbour of their name.
-	followed  []int64
-	unsettled []ID // see reconsider
-	settling  bool
+	followed []int64
+	// outdatedLetters has the dead letters that OutdatedLetters has not returned yet.
+	outdatedLetters []Supersession
+	unsettled       []ID // see reconsider
+	settling        bool
 
 	inState   [states]int
 	scheduled waits.Counts // the jobs in the states later and soon
@@ -272,6 +278,7 @@ func (x *Index) Job(id ID) Job {
 		Size: n.size, Attempts: n.attempts, Uncounted: n.uncounted, Type: x.types.get(id), IDHash: n.idHash,
 		Priority: n.priority, Tried: n.history != untried, Postponed: n.history == postponed,
 		Retrying: n.flags.has(retrying), Reloaded: n.flags.has(reloaded), Wait: n.wait, Guards: x.guardsOf(id),
+		Role: n.flags.role(),
 	}
 	if n.flags.has(placed) {
 		j.Place = x.nodes.placeOf(n)

@@ -79,31 +79,6 @@ func (x *Index) occupy(k *key, n int32) {
 	}
 }
 
-// AddDeadLetter records a dead letter of a key, with its Job.Place. It ignores one that is known.
-func (x *Index) AddDeadLetter(hash protocol.KeyHash, seq, place int64) {
-	if hash == 0 || x.nodes.find(x.deadLetters, seq) != 0 {
-		return
-	}
-	k := x.beginEdit(x.keys.enter(hash))
-	id := x.nodes.addPlaced(node{seq: seq, key: k.id, state: deadLetter}, place)
-	x.nodes.insert(bySeq, &x.deadLetters, id)
-	x.nodes.insert(byRank, &k.deadLetters, id)
-	x.endEdit(k)
-}
-
-// RemoveDeadLetter forgets a dead letter, if it is known.
-func (x *Index) RemoveDeadLetter(seq int64) {
-	id := x.nodes.find(x.deadLetters, seq)
-	if id == 0 {
-		return
-	}
-	k := x.beginEdit(x.nodes.at(id).key)
-	x.nodes.detach(bySeq, &x.deadLetters, id)
-	x.nodes.detach(byRank, &k.deadLetters, id)
-	x.nodes.removePlaced(id)
-	x.endEdit(k)
-}
-
 // beginEdit and endEdit must surround each change of a key or of its jobs.
 func (x *Index) beginEdit(id keyID) *key {
 	k := x.keys.at(id)

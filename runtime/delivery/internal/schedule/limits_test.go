@@ -392,7 +392,7 @@ func TestOlderJobOfAName(t *testing.T) {
 func TestGuardsAreAsSmallAsDocumented(t *testing.T) {
 	const bucket = unsafe.Sizeof(lockID(0))
 	got := []uintptr{unsafe.Sizeof(guard{}), unsafe.Sizeof(laneInfo{}), unsafe.Sizeof(nameLock{}) + bucket, unsafe.Sizeof(valueLock{}) + bucket}
-	if want := []uintptr{20, 16, 36, 44}; !slices.Equal(got, want) {
+	if want := []uintptr{20, 16, 44, 44}; !slices.Equal(got, want) {
 		t.Errorf("sizes: %v, want %v", got, want)
 	}
 }

@@ -238,7 +238,7 @@ func (r *trial) settle(j Job) {
 		r.forgetFailures(j.Key)
 	case 2:
 		r.dead[j.Seq], r.lost = j.Key, append(r.lost, j)
-		r.x.AddDeadLetter(j.Key, j.Seq, j.Place)
+		r.x.AddDeadLetter(DeadLetter{Key: j.Key, Seq: j.Seq, Place: j.Place})
 	}
 	r.occupied[j.Key]--
 	r.x.Vacate(j.Key)

@@ -16,7 +16,7 @@ func (p *planner) confirms(batch *Batch, plan *Plan) error {
 		}
 	}
 	for i := range batch.results {
-		if r := &batch.results[i]; p.isConfirming(r.JobRef) {
+		if r := &batch.results[i]; p.isConfirming(r.JobRef) && !p.change(r.JobRef).After.erasedAtEnd() {
 			c := p.change(r.JobRef)
 			c.After.Outcome = p.newOutcome()
 			c.After.Outcome.setResult(queue.StoredResult{JobResult: *r, Submitter: p.submitterOf(c, batch), StoredAt: p.now}, len(r.Body))
@@ -85,7 +85,9 @@ func callbacksOf(batch *Batch, changes []Change, now time.Time) (callbacks []que
 		if batch.callbacks {
 			callbacks = append(callbacks, c)
 		}
-		if task := batch.failureTasks[c.Type]; task != "" && e.Status == DeadLettered && !protocol.IsFailureJob(e.MessageID) {
+		task := batch.failureTaskOf(e)
+		needsProducer := task != "" || e.erasedAtEnd()
+		if needsProducer && e.Status == DeadLettered {
 			c.Status = queue.StatusFailureJob
 			c.Type = task
 			callbacks = append(callbacks, c)

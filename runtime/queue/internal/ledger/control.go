@@ -12,7 +12,7 @@ func (p *planner) history(batch *Batch) error {
 		a := &batch.history[i]
 		if err := p.update("record history", a.JobRef, func(e *Entry) bool {
 			// A late attempt must not bring back what a drop has erased.
-			if e.Status != Dropped && !e.Outcome.holds(&a.Attempt) {
+			if e.Status != Dropped && !e.erasedAtEnd() && !e.Outcome.holds(&a.Attempt) {
 				p.attempts = append(p.attempts, a)
 			}
 			return false
@@ -83,6 +83,9 @@ func (p *planner) lastCheckpoints(checkpoints []queue.Checkpoint) (kept []queue.
 func (p *planner) cancels(batch *Batch, plan *Plan) error {
 	for _, c := range batch.cancels {
 		if err := p.update("cancel", c.JobRef, func(e *Entry) bool {
+			if c.DeadLetter {
+				return p.cancelDeadLetter(e, c, plan)
+			}
 			first := e.requestCancel()
 			if first {
 				plan.Audit = append(plan.Audit, p.auditLine(queue.AuditCancel, c.JobRef, c.Audit)...)
@@ -93,6 +96,14 @@ func (p *planner) cancels(batch *Batch, plan *Plan) error {
 		}
 	}
 	return nil
+}
+
+func (p *planner) cancelDeadLetter(e *Entry, c queue.Cancel, plan *Plan) bool {
+	if e.Status != DeadLettered || !c.Final {
+		return false
+	}
+	plan.Audit = append(plan.Audit, p.auditLine(queue.AuditCancel, c.JobRef, c.Audit)...)
+	return e.settle(Cancelled, p.now)
 }
 
 // change returns the working copy of a job that the batch has found.

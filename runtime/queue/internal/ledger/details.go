@@ -20,6 +20,8 @@ type Details struct {
 	Deaths     int
 	Started    bool
 	EraseAtEnd bool
+	// NameHasKey is as in queue.Record. Read the name with uniqueName.
+	NameHasKey bool
 }
 
 // NewDetails returns d as an entry holds it: nil if it is empty.
@@ -46,7 +48,7 @@ func (d *Details) Settled(status Status) *Details {
 	}
 	rest := Details{
 		Schedule: protocol.Schedule{Key: d.Schedule.Key, Priority: d.Schedule.Priority, Unique: d.Schedule.Unique},
-		Type:     d.Type, Deaths: d.Deaths,
+		Type:     d.Type, Deaths: d.Deaths, EraseAtEnd: d.EraseAtEnd, NameHasKey: d.NameHasKey,
 	}
 	if status == Cancelled {
 		rest.Submitter = d.Submitter

@@ -36,6 +36,7 @@ const (
 	flagStarted
 	flagEraseAtEnd
 	flagKeyInherited
+	flagNameHasKey
 	allLaterFlags = 1<<iota - 1
 )
 
@@ -92,6 +93,9 @@ func appendLaterDetails(b []byte, d *Details) []byte {
 	if d.Schedule.KeyInherited {
 		flags |= flagKeyInherited
 	}
+	if d.NameHasKey {
+		flags |= flagNameHasKey
+	}
 	if flags == 0 {
 		return b
 	}
@@ -108,6 +112,7 @@ func (r *reader) laterDetails(d *Details) {
 	d.Schedule.KeyInherited = flags&flagKeyInherited != 0
 	d.Started = flags&flagStarted != 0
 	d.EraseAtEnd = flags&flagEraseAtEnd != 0
+	d.NameHasKey = flags&flagNameHasKey != 0
 	if flags&flagDeaths != 0 {
 		d.Deaths = r.Count()
 		r.Failed = r.Failed || d.Deaths == 0

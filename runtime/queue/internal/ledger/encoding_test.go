@@ -45,7 +45,8 @@ var encodings = map[string]interface {
 		"0317979cfe362a00058101020177017203612f62c801027879" + "00800000000000000000000000000000", AppendHistory, DecodeHistory,
 	},
 	"details of format 7": encoding[*Details]{
-		&Details{Schedule: protocol.Schedule{Held: true}, Deaths: 300, Started: true, EraseAtEnd: true}, "0000000fac02", AppendDetails, DecodeDetails,
+		&Details{Schedule: protocol.Schedule{Held: true}, Deaths: 300, Started: true, EraseAtEnd: true, NameHasKey: true},
+		"0000002fac02", AppendDetails, DecodeDetails,
 	},
 	"details with a type": encoding[*Details]{&Details{Type: "t"}, "0000800174", AppendDetails, DecodeDetails},
 	"history with a log": encoding[[]queue.Attempt]{

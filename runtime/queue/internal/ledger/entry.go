@@ -78,6 +78,9 @@ func (e Entry) Aging() bool { return e.Settled() && e.Accepted && !e.keptForResu
 // Forgotten reports whether the entry's id counts as new.
 func (e *Entry) Forgotten() bool { return e.Outcome != nil && e.Outcome.Forgotten }
 
+// erasedAtEnd reports whether the job is to keep no history and no result.
+func (e *Entry) erasedAtEnd() bool { return e.Details != nil && e.Details.EraseAtEnd }
+
 // keptForResult is false for a forgotten entry whose result was not imported. That one ages.
 func (e *Entry) keptForResult() bool { return e.Forgotten() && e.Outcome.HasResult() }
 
@@ -89,11 +92,13 @@ func (e Entry) Expired(now time.Time, window time.Duration) bool {
 // Row is the entry as Load reports it.
 func (e Entry) Row() queue.Row {
 	d := e.Details.Value()
-	d.Schedule = protocol.DelayAsHold(d.Schedule, e.MessageID, e.StoredAt)
+	schedule := protocol.DelayAsHold(d.Schedule, e.MessageID, e.StoredAt)
+	schedule.Unique = d.uniqueName()
 	return queue.Row{
 		JobRef: e.JobRef, Type: d.Type, PayloadBytes: e.PayloadBytes, Accepted: e.Accepted,
 		Attempts: e.Attempts, Uncounted: e.Uncounted, StoredAt: e.StoredAt,
-		Schedule: d.Schedule, CancelRequested: d.CancelRequested, Deaths: d.Deaths, Started: d.Started, EraseAtEnd: d.EraseAtEnd,
+		Schedule: schedule, CancelRequested: d.CancelRequested, Deaths: d.Deaths, Started: d.Started, EraseAtEnd: d.EraseAtEnd,
+		LegacyName: d.hasLegacyName(),
 	}
 }
 
@@ -111,14 +116,6 @@ func (e *Entry) Matches(scan queue.JobScan) bool {
 	hasStatus := scan.Status == "" || scan.Status == e.Status.String()
 	hasKey := scan.Key == "" || scan.Key == details.Schedule.Key
 	return hasStatus && hasKey && cloudevents.Selects(scan.Type, details.Type)
-}
-
-// DeadKey returns the entry's element of queue.State.DeadKeys, if it has one.
-func (e *Entry) DeadKey() (queue.DeadKey, bool) {
-	if e.Status != DeadLettered || e.Details == nil || e.Details.Schedule.Key == "" {
-		return queue.DeadKey{}, false
-	}
-	return queue.DeadKey{Key: protocol.HashKey(e.Details.Schedule.Key), StoreSeq: e.StoreSeq, Place: e.Details.Schedule.Place}, true
 }
 
 // DeadLetter is the entry as ListDeadLetters reports it.

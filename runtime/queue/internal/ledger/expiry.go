@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -52,10 +53,18 @@ func RemoveResults(view View, refs []queue.JobRef, forgetAfter time.Duration, no
 
 // Erase plans erasing a job, or returns queue.ErrNotFound if ref may not be erased.
 func Erase(view View, ref queue.JobRef) (Change, error) {
-	c, err := alter(view, ref, func(e *Entry) bool { return e.Settled() })
+	c, err := alter(view, ref, func(e *Entry) bool {
+		unfinishedFailureJob := e.Status == Stored && protocol.IsFailureJob(e.MessageID)
+		return e.Settled() || unfinishedFailureJob
+	})
 	switch {
 	case err != nil:
 		return Change{}, err
+	case !c.Before.Settled():
+		d := c.Before.Details.Value()
+		d.EraseAtEnd = true
+		c.After.Details = c.Before.Details.replace(d)
+		return c, nil
 	case c.Before.Forgotten():
 		return removal(c.Before), nil
 	case c.Before.Outcome != nil:

@@ -70,7 +70,8 @@ func (c *Change) Forgets() bool { return c.After.StoreSeq == 0 }
 func (c *Change) EndsHistory() bool {
 	dropped := c.After.Status == Dropped && !c.Before.Settled()
 	expired := c.After.Forgotten() && !c.Before.Forgotten() && !c.New()
-	return dropped || expired || c.erases
+	erasedAtEnd := c.After.Settled() && !c.Before.Settled() && c.After.erasedAtEnd()
+	return dropped || expired || erasedAtEnd || c.erases
 }
 
 // Plan is the effect of a valid batch: one Change per entry, in the order of first access.
@@ -137,19 +138,14 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 	if err := cmp.Or(p.history(batch), p.reschedules(batch, &plan), p.starts(batch), p.checkpoints(batch, &plan)); err != nil {
 		return Plan{}, err
 	}
-	for _, r := range batch.deadLetters {
-		if err := p.update("dead-letter", r.JobRef, func(e *Entry) bool { return e.markDeadLetter(r, p.now) }); err != nil {
-			return Plan{}, err
-		}
-	}
-	if err := cmp.Or(p.confirms(batch, &plan), p.cancels(batch, &plan)); err != nil {
+	if err := cmp.Or(p.deadLetters(batch), p.confirms(batch, &plan), p.cancels(batch, &plan)); err != nil {
 		return Plan{}, err
 	}
 	if len(plan.Checkpoints) > 0 {
 		plan.Checkpoints = p.lastCheckpoints(plan.Checkpoints)
 	}
 	plan.Changes, plan.Result, plan.planner = p.changes(), queue.Result{Cursor: p.cursor, Stores: stores}, p
-	if batch.callbacks || len(batch.failureTasks) > 0 {
+	if batch.callbacks || len(batch.deadLetters) > 0 {
 		plan.Callbacks = callbacksOf(batch, plan.Changes, p.now)
 	}
 	return plan, nil
@@ -165,6 +161,7 @@ func Redrive(view View, ref queue.JobRef) (Change, error) {
 		d := e.Details.Value()
 		d.Schedule.NotBefore, d.Schedule.Expires = time.Time{}, time.Time{}
 		d.Schedule.Held = false
+		d.setName(d.uniqueName()) // a redrive counts as a new call
 		e.Details = e.Details.replace(d)
 		return true
 	})
@@ -265,15 +262,19 @@ func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) 
 
 func (p *planner) append(job int, s submission) int64 {
 	p.cursor++
+	// No repeat after a crash would acknowledge these. The caller of a merge has another id, and the
+	// dead letter of a failure job may have been redriven by then.
+	isMerge := s.replaces != nil && s.replaces.Merge
+	accepted := isMerge || protocol.FailedSequence(s.id) != 0
 	c := p.touch(p.slot(s.id))
 	c.Job, c.After = job, Entry{
 		MessageID: s.id, StoreSeq: p.cursor,
 		Digest: s.digest, Status: Stored, PayloadBytes: s.payloadBytes, StoredAt: p.now,
-		// The caller of a merge has another id, so no repeat after a crash would acknowledge this one.
-		Accepted: s.replaces != nil && s.replaces.Merge,
+		Accepted: accepted,
 	}
 	if s.scheduled() {
 		c.After.Details = &Details{Schedule: scheduleOf(*s.schedule), Type: s.jobType, Submitter: s.submitter}
+		c.After.Details.setName(s.schedule.Unique)
 	} else {
 		c.After.Details = p.details.of(s.jobType, s.submitter)
 	}

@@ -29,7 +29,7 @@ func (e Entry) Record(job protocol.Job) queue.Record {
 		Attempts: e.Attempts, Uncounted: e.Uncounted, Reason: e.Reason, StoredAt: e.StoredAt, Since: e.Since,
 		Headers: job.Headers, Payload: job.Payload, Checkpoint: job.Checkpoint,
 		Schedule: d.Schedule, Submitter: d.Submitter, CancelRequested: d.CancelRequested,
-		Deaths: d.Deaths, EraseAtEnd: d.EraseAtEnd, Started: d.Started && e.Status == Stored,
+		Deaths: d.Deaths, EraseAtEnd: d.EraseAtEnd, Started: d.Started && e.Status == Stored, NameHasKey: d.NameHasKey,
 		Type: d.Type, Completion: e.Outcome.completion(), Forgotten: e.Forgotten(),
 	}
 }
@@ -104,7 +104,7 @@ func entryOf(r *queue.Record) Entry {
 		PayloadBytes: len(r.Payload), Reason: r.Reason, StoredAt: r.StoredAt, Since: r.Since, Status: StatusOf(r.Status),
 		Details: NewDetails(Details{
 			Schedule: scheduleOf(r.Schedule), Type: cmp.Or(r.Type, typeOf(r.Headers)), Submitter: r.Submitter, CancelRequested: r.CancelRequested,
-			Deaths: r.Deaths, EraseAtEnd: r.EraseAtEnd, Started: r.Started,
+			Deaths: r.Deaths, EraseAtEnd: r.EraseAtEnd, Started: r.Started, NameHasKey: r.NameHasKey,
 		}),
 	}
 	if r.Forgotten || !r.EndedAt.IsZero() {

@@ -156,7 +156,10 @@ func (t *Tally) Applied(batch *queue.Batch, result queue.Result) {
 		t.leftDeadLetters(ref.StoreSeq)
 	}
 	for _, cancel := range batch.Cancels {
-		if cancel.Final {
+		if cancel.DeadLetter {
+			t.update(cancel.JobRef, func(j *jobs, seq int64) { j.dead.remove(seq) })
+			t.leftDeadLetters(cancel.StoreSeq)
+		} else if cancel.Final {
 			t.update(cancel.JobRef, (*jobs).finish)
 		}
 	}

@@ -1,0 +1,71 @@
+package endpoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// concurrentSupersessions lets the queue write several in one commit.
+const concurrentSupersessions = 16
+
+// startSupersession carries out the action in the background.
+func (d *deadLetters) startSupersession(a delivery.SupersedeLetter) {
+	d.executor.running.Go(func() {
+		if d.supersessions.Acquire(d.executor.base, 1) != nil {
+			return
+		}
+		defer d.supersessions.Release(1)
+		d.repeat(func(bool) (done bool) {
+			if d.queue.currentEpoch() != a.Epoch { // the load has asked again
+				return true
+			}
+			err := d.supersede(d.executor.base, a)
+			return err == nil || errors.Is(err, ErrNotFound)
+		})
+	})
+}
+
+func (d *deadLetters) supersede(ctx context.Context, a delivery.SupersedeLetter) error {
+	jobs, err := d.queue.DescribeJobs(ctx, []int64{a.StoreSeq, a.By})
+	if err != nil {
+		return err
+	}
+	letter, newer := jobs[0], jobs[1]
+	if letter.Status != queue.StatusDeadLettered {
+		return ErrNotFound
+	}
+	audit := fmt.Sprintf("by the producer: superseded by the job %q, sequence %d", newer.MessageID, a.By)
+	if newer.MessageID == "" { // a further call has merged into it
+		audit = fmt.Sprintf("by the producer: superseded by the job with the sequence %d", a.By)
+	}
+	return d.cancel(ctx, letter.JobRef, audit)
+}
+
+// cancel settles a dead letter as cancelled. It returns ErrNotFound if the job is none.
+func (d *deadLetters) cancel(ctx context.Context, ref queue.JobRef, audit string) error {
+	batch := queue.Batch{Cancels: []queue.Cancel{{JobRef: ref, Final: true, DeadLetter: true, Audit: audit}}}
+	if err := d.loop.call(ctx, func() { batch.Callbacks = d.controller.KeepsCallbacks() }); err != nil {
+		return queueError("superseding a dead letter", err)
+	}
+	return d.decide(ctx, ref, "superseding a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
+		err := d.retryDecision(ref, queue.StatusCancelled, func(ctx context.Context) error {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			state, found, err := d.queue.Lookup(ctx, ref.MessageID)
+			if err != nil {
+				return err
+			}
+			if !found || state.StoreSeq != ref.StoreSeq || state.Status != queue.StatusDeadLettered {
+				return queue.ErrNotFound
+			}
+			_, err = d.queue.applyBatch(ctx, epoch, batch)
+			d.noteOutcomes(&batch)
+			return err
+		})
+		return delivery.Dropped{Epoch: epoch, Ref: ref, Superseded: true}, err
+	})
+}
