@@ -55,11 +55,8 @@ type JobFailure struct {
 	ID, Reason string
 }
 
-// failureOf goes by the ID, because a failure task may pass its headers on to another job.
-func failureOf(id string, headers map[string]string) JobFailure {
-	if !protocol.IsFailureJob(id) {
-		return JobFailure{}
-	}
+// failureOf reads the headers, which a failure job that is run again under a new ID has too.
+func failureOf(headers map[string]string) JobFailure {
 	return JobFailure{ID: headers[protocol.HeaderFailed], Reason: headers[protocol.HeaderFailureReason]}
 }
 
@@ -68,7 +65,7 @@ func deliveryOf(flow string, d protocol.Delivery) Delivery {
 	return Delivery{
 		ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: d.Job.Data(),
 		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: bytes.Clone(d.Job.Checkpoint),
-		Expires: d.Expires, LastAttempt: d.LastAttempt, Failure: failureOf(d.Job.MessageID, d.Job.Headers),
+		Expires: d.Expires, LastAttempt: d.LastAttempt, Failure: failureOf(d.Job.Headers),
 	}
 }
 

@@ -44,7 +44,7 @@ func appDelivery(in *appv1.Delivery) Delivery {
 	for _, header := range in.GetHeaders() {
 		d.Headers[header.GetKey()] = header.GetValue()
 	}
-	d.Failure = failureOf(d.ID, d.Headers)
+	d.Failure = failureOf(d.Headers)
 	if expires := d.Headers[protocol.HeaderExpires]; expires != "" {
 		d.Expires, _ = time.Parse(time.RFC3339Nano, expires) // the sidecar wrote it
 	}

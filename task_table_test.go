@@ -79,7 +79,7 @@ func TestFailureTaskInServeAndInAWorker(t *testing.T) {
 					return struct{}{}, nil
 				})
 				book := NewTask("book", func(ctx context.Context, _ int) (int, error) {
-					equal(t, CurrentJob(ctx).Failure, JobFailure{})
+					equal(t, CurrentJob(ctx).Failure, JobFailure{ID: "passed on"}) // as after "Run again"
 					return 0, Reject(errors.New("no such account: ä"))
 				}, TaskOptions{OnFailure: failed})
 				p := newTestProducer(t)
