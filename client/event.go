@@ -16,6 +16,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
+const uniqueAttribute = "workpullingunique"
+
 // Event is a job in a form that can be changed and submitted again.
 type Event struct {
 	Submission
@@ -26,6 +28,9 @@ type Event struct {
 	Attributes map[string]string
 	// ReplaceByID is set if the event has no Source, so that only Flow.Replace can take the place of its job.
 	ReplaceByID bool
+	// Unique and UniqueName are as in Content. Submitting the event again keeps the job unique.
+	Unique     bool
+	UniqueName string
 }
 
 // Event reads a job whose payload is kept, with the rights and errors of Payload. It takes the
@@ -61,7 +66,17 @@ func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
 		delete(e.Attributes, name)
 	}
 	e.ReplaceByID = e.Source == ""
+	e.Unique, e.UniqueName = uniqueOf(response.Header)
 	return e, nil
+}
+
+// uniqueOf reads the header with which a producer returns the payload of a unique job.
+func uniqueOf(header http.Header) (unique bool, name string) {
+	option, _ := url.PathUnescape(header.Get(protocol.HeaderUnique)) // the producer has escaped it
+	if name, named := strings.CutPrefix(option, protocol.UniqueNamePrefix); named {
+		return true, name
+	}
+	return option != "", ""
 }
 
 // splitID returns a source and an id of which a producer makes jobID, or empty strings. It tries the
@@ -118,6 +133,11 @@ func (e Event) line() *line {
 		var members map[string]string
 		_ = json.Unmarshal(l.raw, &members) // newLine has written only strings
 		maps.Copy(members, e.Attributes)
+		if e.UniqueName != "" {
+			members[uniqueAttribute] = protocol.UniqueNamePrefix + e.UniqueName
+		} else if e.Unique {
+			members[uniqueAttribute] = "true"
+		}
 		raw, _ := json.Marshal(members) // strings cannot fail
 		l.raw = fmt.Appendf(nil, "%s\n", raw)
 	}

@@ -22,6 +22,9 @@ type Content struct {
 	Body        []byte
 	// Sequence is that of a result's job, which may have replaced another.
 	Sequence int64
+	// Unique is set for the payload of a unique job. UniqueName is empty if its content is its name.
+	Unique     bool
+	UniqueName string
 }
 
 // JobFilter selects jobs. A zero field matches every job.

@@ -151,7 +151,9 @@ func (f *Flow) callOnce(ctx context.Context, r request) (Content, error) {
 		return Content{}, cmp.Or(context.Cause(ctx), error(connectionLost(f.name, err)))
 	}
 	sequence, _ := strconv.ParseInt(response.Header.Get("Workpulling-Sequence"), 10, 64) // only a result has one
-	return Content{ContentType: response.Header.Get("Content-Type"), Body: body, Sequence: sequence}, nil
+	content := Content{ContentType: response.Header.Get("Content-Type"), Body: body, Sequence: sequence}
+	content.Unique, content.UniqueName = uniqueOf(response.Header)
+	return content, nil
 }
 
 func noAnswer(flow string, timeout time.Duration) *Error {

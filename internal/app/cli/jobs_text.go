@@ -115,6 +115,8 @@ func describeJob(job client.Job, awaited, input string) string {
 	t.addField("Worker", job.Worker)
 	t.addField("Progress", progressText(job.Progress))
 	t.addField("Batch", job.Batch)
+	t.addField("Failure job", job.FailureJob)
+	t.addField("Failure job of", job.FailedJob)
 	t.addField("Key", job.Key)
 	t.addField("Priority", unusualPriority(job))
 	t.addField("Stored", moment(job.StoredAt))

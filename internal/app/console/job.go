@@ -32,6 +32,8 @@ type jobPage struct {
 	Timeline []timelineEntry
 	// Step is the final step of the job's batch, which can be the job itself.
 	Step client.FinalStep
+	// FailureJob is the latest one of the job.
+	FailureJob client.Job
 }
 
 // StepWarning says what cancelling the job means for a final step, or is empty.
@@ -66,15 +68,22 @@ func (p jobPage) DropWarning() string {
 
 func (s *Server) jobView(r *http.Request) (string, any) {
 	page := jobPage{flowPage: s.flowPage(r, "jobs"), ID: r.URL.Query().Get("id")}
-	flow, id := s.client.Flow(page.Flow), page.ID
-	page.Job = cached(r.Context(), s.cache, cacheKey{page.Flow, "job", id}, lookup, func(ctx context.Context) (client.Job, error) {
-		return flow.Job(ctx, id)
-	})
+	page.Job = s.readJob(r, page.ID)
+	if id := page.Job.Value.FailureJob; id != "" {
+		page.FailureJob = s.readJob(r, id).Value
+	}
 	page.Timeline = timelineOf(page.Job.Value)
 	if batch := page.Job.Value.Batch; batch != "" {
 		page.Step = s.readBatch(r, batch).Value.FinalStep
 	}
 	return "job", page
+}
+
+func (s *Server) readJob(r *http.Request, id string) answer[client.Job] {
+	name := r.PathValue("flow")
+	return cached(r.Context(), s.cache, cacheKey{name, "job", id}, lookup, func(ctx context.Context) (client.Job, error) {
+		return s.client.Flow(name).Job(ctx, id)
+	})
 }
 
 // timelineEntry is an attempt and its bar, in percent of the time from the job's arrival to the end
@@ -142,12 +151,15 @@ type preview struct {
 	ContentType, Text string
 	Size              int
 	Binary, Truncated bool
+	// These are as in client.Content.
+	Unique     bool
+	UniqueName string
 }
 
 // previewOf judges by the bytes alone, because the content type is the sender's claim.
 func previewOf(content client.Content) preview {
 	body := content.Body
-	p := preview{ContentType: content.ContentType, Size: len(body)}
+	p := preview{ContentType: content.ContentType, Size: len(body), Unique: content.Unique, UniqueName: content.UniqueName}
 	if isBinary(body) {
 		p.Binary, p.Truncated, p.Text = true, len(body) > maxBinaryPreview, hex.Dump(body[:min(len(body), maxBinaryPreview)])
 		return p
