@@ -19,7 +19,6 @@ from workpulling import (
     Delay,
     Failure,
     JobCancelled,
-    JobFailed,
     NotFinished,
     Reject,
     current_job,
@@ -246,10 +245,45 @@ def test_a_retry_withdraws_the_captured_failure_job():
         assert (jobs.run(), marked) == ([], [])
 
 
-@pytest.mark.parametrize(
-    ("error", "attempts", "is_final"), [(ValueError(), 2, False), (Delay(), 1, False), (ValueError(), 1, True)]
-)
-def test_a_captured_unique_job_yields_to_a_newer_one_instead_of_running_again(error, attempts, is_final):
+@pytest.mark.parametrize("route", ["redrive", "newer call", "replacement"])
+def test_later_work_cancels_a_captured_failure_job(route):
+    app, seen = App("f"), []
+
+    @app.task(on_failure=app.task(lambda body: seen.append("failure"), name="mark"))
+    def index(body: str) -> None:
+        seen.append(body)
+        if len(seen) == 1:
+            raise Reject("the index is down")
+
+    with capture(app, raise_errors=False) as jobs:
+        task = index.options(unique="7") if route == "newer call" else index.options(id="7")
+        older = task.submit("draft")
+        jobs.submitted[0].run()
+        if route == "redrive":
+            older.retry()
+        elif route == "newer call":
+            task.submit("final")
+            assert older.status().state == "cancelled"
+        else:
+            task.options(replace=True).submit("final")
+        jobs.run()
+    assert seen == ["draft", "draft" if route == "redrive" else "final"]
+
+
+def test_captured_unique_calls_merge_within_a_key_and_keep_the_higher_priority():
+    app = App("f")
+    report = app.task(lambda: None, name="report").options(unique="monthly")
+    with capture(app) as jobs:
+        for key, priority in [("a", "high"), ("b", "low"), ("a", "low")]:
+            report.options(key=key, priority=priority).submit()
+        assert [(job.options["key"], job.options["priority"]) for job in jobs.submitted] == [
+            ("a", "high"),
+            ("b", "low"),
+        ]
+
+
+@pytest.mark.parametrize(("error", "attempts"), [(ValueError(), 2), (Delay(), 1), (ValueError(), 1), (Reject("no"), 2)])
+def test_a_captured_unique_job_yields_to_a_newer_one(error, attempts):
     app, seen = App("f"), []
 
     @app.task(attempts=attempts, on_failure=app.task(lambda body: seen.append("failure"), name="mark"))
@@ -262,9 +296,9 @@ def test_a_captured_unique_job_yields_to_a_newer_one_instead_of_running_again(er
     with capture(app, raise_errors=False) as jobs:
         older = index.options(unique="7").submit("draft")
         jobs.run()
-        with pytest.raises(JobFailed if is_final else JobCancelled):
+        with pytest.raises(JobCancelled):
             older.result()
-    assert seen == ["draft", *["failure"] * is_final, "final"]
+    assert seen == ["draft", "final"]
 
 
 @pytest.mark.parametrize(

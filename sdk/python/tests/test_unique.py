@@ -50,7 +50,7 @@ def test_a_capture_merges_the_calls_of_one_name():
     index, other = (app.task(lambda **given: given, name=name) for name in ("index", "other"))
     with capture(app) as jobs:
         named = index.options(unique="7").submit(body="draft")
-        assert index.options(unique="7", delay=5, key="k").submit(body="final") == named
+        assert index.options(unique="7", delay=5).submit(body="final") == named
         assert named.status().phase == "runnable"
         assert other.options(unique="7").submit() != named
         equal = index.options(unique=True).submit(a=1, b=2)

@@ -27,7 +27,9 @@ export interface StoredJob extends Submission {
   };
   /** error says why the result of a confirmed job is omitted. */
   result?: Content & { error?: Error };
+  /** A job without one gets a name when it fails, which its failure jobs and replacements share. */
   uniqueName?: string;
+  deaths?: number;
   /** A client has retried the dead letter, and it has not run since. */
   isRedriven?: boolean;
   /** Is set while a handler has the job. */
@@ -92,8 +94,25 @@ const ALIAS_OF_STATE: Partial<Record<string, string>> = {
 /** Is undefined unless the job is unique. */
 function uniqueNameOf(job: Submission): string | undefined {
   const { "workpulling-unique": name, "workpulling-key": key } = job.headers;
-  return name && canonical(name === "true" ? [job.type, key, decodeResult(job)] : [job.type, name]);
+  return name && canonical(name === "true" ? [job.type, key, decodeResult(job)] : [job.type, key, name]);
 }
+
+const isFailureJob = ({ id }: StoredJob): boolean => id.startsWith(FAILURE_PREFIX);
+
+/** Reports whether a job outranks another of its name. */
+function supersedes(job: StoredJob, other: StoredJob): boolean {
+  const isNewer = job.status.sequence > other.status.sequence;
+  return !isFailureJob(job) && (isNewer || isFailureJob(other));
+}
+
+function withUniqueOptionOf(replaced: StoredJob | undefined, submission: Submission): Submission {
+  const option = replaced?.headers["workpulling-unique"];
+  return option ? { ...submission, headers: { "workpulling-unique": option, ...submission.headers } } : submission;
+}
+
+const priorityOf = ({ options }: Submission): string | undefined =>
+  (options as { priority?: string } | undefined)?.priority;
+const rankOf = (job: Submission): number => ["low", "normal", "high"].indexOf(priorityOf(job) ?? "normal");
 
 const isHeldFinalStep = ({ members, status }: StoredJob): boolean =>
   members !== undefined && status.phase === "scheduled" && !status.history;
@@ -170,7 +189,12 @@ export class MemoryIntake {
     if (resource === "status") return json({ counts: this.#counts(query) });
     if (resource === "capabilities") return json({ capabilities: ["parent"] });
     if (resource === "counts") return json(this.#counts(query));
-    if (resource === "retries") return retryEach(this.#matching(query), query.get("state") ?? "");
+    if (resource === "retries") {
+      const jobs = this.#matching(query);
+      const answer = retryEach(jobs, query.get("state") ?? "");
+      for (const job of jobs) this.#supersedeBy(job);
+      return answer;
+    }
     if (name === undefined) return request.method === "POST" ? this.#submit(request) : this.#list(query);
     if (resource === "batches") return this.#onBatch(batchId(name), action, query);
 
@@ -181,7 +205,11 @@ export class MemoryIntake {
       const wasLeft = this.#cancelWithBatches(job);
       if (!wasLeft && state !== "cancelled") return problem(409, "already-finished", `the job is ${state}`);
     }
-    if (action === "retry") return retry(job);
+    if (action === "retry") {
+      const answer = retry(job);
+      this.#supersedeBy(job);
+      return answer;
+    }
     if (query.has("wait") && job.status.state === "stored") await this.finish(job);
     if (action === "result") return resultOf(job);
     return json({ ...job.status, worker: job.cancelAttempt && "test" });
@@ -189,19 +217,36 @@ export class MemoryIntake {
 
   /** Reports whether a newer job of the same unique name has not ended. */
   isSuperseded(job: StoredJob): boolean {
-    return this.#unfinishedNamesakes(job.uniqueName).some((other) => other.status.sequence > job.status.sequence);
+    return this.#unfinishedNamesakes(job.uniqueName).some((other) => supersedes(other, job));
   }
 
   /** Returns the new job's id, or undefined if the dead letter is a failure job itself. */
   storeFailureJob(failed: StoredJob, type: string): string | undefined {
     const { id, body, contentType, status } = failed;
-    if (id.startsWith(FAILURE_PREFIX)) return undefined;
+    if (isFailureJob(failed)) return undefined;
+    failed.deaths = (failed.deaths ?? 0) + 1;
+    failed.uniqueName ??= String(status.sequence);
     const headers = {
       ...failureHeaders({ id, reason: status.reason ?? "" }),
       "workpulling-key": status.key && encodeURIComponent(status.key),
     };
-    const options = { key: status.key };
-    return this.#add({ id: `${FAILURE_PREFIX}${++sequences}`, type, body, contentType, headers, options }).id;
+    const options = { key: status.key, priority: priorityOf(failed) };
+    const failureId = `${FAILURE_PREFIX}${status.sequence}.${failed.deaths}`;
+    this.#add({ id: failureId, type, body, contentType, headers, options }, undefined, failed.uniqueName);
+    return failureId;
+  }
+
+  /** Cancels the dead letters and the failure jobs that could write after a job that waits. */
+  #supersedeBy(call: StoredJob): void {
+    if (call.uniqueName === undefined || call.status.state !== "stored") return;
+    for (const other of this.#jobs.values()) {
+      const { state, phase } = other.status;
+      const isWaitingFailureJob = isFailureJob(other) && state === "stored" && phase !== "running";
+      const couldWrite = isWaitingFailureJob || state === "dead-lettered";
+      if (couldWrite && other.uniqueName === call.uniqueName && supersedes(call, other)) {
+        other.status = { ...other.status, state: "cancelled", phase: undefined, reason: undefined };
+      }
+    }
   }
 
   /** Returns whether the job, or a job that descends from it, was left to cancel. */
@@ -274,8 +319,10 @@ export class MemoryIntake {
   }
 
   /** Gives a unique job that waits the arguments of a later call. */
-  #merge(submission: Submission, waiting: StoredJob): Receipt {
+  #merge(call: Submission, waiting: StoredJob): Receipt {
     const { id, status } = waiting;
+    const priority = priorityOf(waiting);
+    const submission = rankOf(waiting) > rankOf(call) ? { ...call, options: { ...call.options, priority } } : call;
     if (status.history) {
       cancel(waiting); // its replacement starts without its attempts and checkpoint
       this.#add({ ...submission, id });
@@ -289,7 +336,8 @@ export class MemoryIntake {
 
   #store(submission: Submission): Receipt {
     const { id, headers } = submission;
-    const waiting = this.#unfinishedNamesakes(uniqueNameOf(submission)).find((job) => job.status.phase !== "running");
+    const namesakes = this.#unfinishedNamesakes(uniqueNameOf(submission));
+    const waiting = namesakes.find((job) => job.status.phase !== "running" && !isFailureJob(job));
     if (waiting) return this.#merge(submission, waiting);
     const earlier = this.#jobs.get(id);
     const batch = batchIn(headers["workpulling-batch"]);
@@ -307,6 +355,8 @@ export class MemoryIntake {
       return { id, status: 409, problem: { type: "batch-sealed", detail } };
     }
     const isNew = !earlier || this.#replaces(submission, earlier);
+    const isUnfinished = earlier?.status.state === "stored" || earlier?.status.state === "dead-lettered";
+    const namesake = isUnfinished ? earlier : undefined;
     if (isNew) {
       if (earlier) cancel(earlier);
     } else if (!isRepeat(submission, earlier)) {
@@ -314,7 +364,9 @@ export class MemoryIntake {
       const detail = `the job of this id ${fate} with other content or options; use a new id`;
       return { id, status: 422, problem: { type: "id-reused", detail } };
     }
-    const job = isNew ? this.#add(submission, earlier?.batch) : earlier;
+    const job = isNew
+      ? this.#add(withUniqueOptionOf(namesake, submission), earlier?.batch, namesake?.uniqueName)
+      : earlier;
     if (batch && job.batch === undefined) {
       job.batch = batch;
       const joined = this.#createBatch(batch);
@@ -330,7 +382,7 @@ export class MemoryIntake {
     return state !== "stored" || hasStart(submission) || hasStart(earlier) || !isRepeat(submission, earlier);
   }
 
-  #add(submission: Submission, batch?: string): StoredJob {
+  #add(submission: Submission, batch?: string, sharedName?: string): StoredJob {
     const { id, headers } = submission;
     const type = submission.type === DEFAULT_TYPE ? undefined : submission.type;
     const after = batchIn(headers["workpulling-after"]);
@@ -346,10 +398,11 @@ export class MemoryIntake {
       sequence: ++sequences,
       storedAt: new Date(),
     } as const;
-    const job: StoredJob = { ...submission, status, batch, uniqueName: uniqueNameOf(submission) };
+    const job: StoredJob = { ...submission, status, batch, uniqueName: uniqueNameOf(submission) ?? sharedName };
     if (after) job.members = () => this.#jobsOf(this.#createBatch(after).ids);
     this.#jobs.delete(id); // a replacement is listed last
     this.#jobs.set(id, job);
+    this.#supersedeBy(job);
     this.onStored(job);
     return job;
   }

@@ -268,7 +268,6 @@ class RecordedJob implements CapturedJob {
     if (stored.isRedriven) {
       stored.isRedriven = false;
       this.#nextAttempt = 1;
-      this.#failureJob = undefined; // the job has been a dead letter, so its failure job stays
     }
     const cancelled = status.state === "cancelled";
     const checkpoint = this.outcome?.checkpoint;
@@ -290,8 +289,7 @@ class RecordedJob implements CapturedJob {
 
     const [outcome, answer] = await attempt.run(worker, turn);
     const intake = this.#recorder.intakeOf(this.flow);
-    const isRetried = outcome.state === "failed" && !attempt.lastAttempt;
-    const isSuperseded = (isRetried || outcome.state === "delayed") && intake.isSuperseded(stored);
+    const isSuperseded = ["failed", "rejected", "delayed"].includes(outcome.state) && intake.isSuperseded(stored);
     const state = isSuperseded ? "cancelled" : STATES[outcome.state];
     const failure = state === "dead-lettered" ? outcome.error : undefined;
     if (state !== "stored") this.#nextAttempt++;

@@ -245,12 +245,46 @@ test("a retry withdraws the captured failure job", async (t) => {
   assert.deepEqual([await jobs.run(), marked], [[], []]);
 });
 
-for (const [error, attempts, isFinal] of [
-  [new Error(), 2, false],
-  [new Delay(), 1, false],
-  [new Error(), 1, true],
+for (const route of ["redrive", "newer call", "replacement"]) {
+  test(`later work cancels a captured failure job: ${route}`, async (t) => {
+    t.mock.method(console, "error", () => undefined);
+    const app = new App("f");
+    const seen: string[] = [];
+    const write = (body: string) => {
+      if (seen.push(body) === 1) throw new Reject("the index is down");
+    };
+    const index = app.task("index", write, { onFailure: app.task("mark", () => seen.push("failure")) });
+    using jobs = capture(app, { throwErrors: false });
+    const older = await index.submit("draft", route === "newer call" ? { unique: "7" } : { id: "7" });
+    await jobs.submitted[0]?.run();
+    if (route === "redrive") await older.retry();
+    else await index.submit("final", route === "newer call" ? { unique: "7" } : { id: "7", replace: true });
+    if (route === "newer call") assert.equal((await older.status()).state, "cancelled");
+    await jobs.run();
+    assert.deepEqual(seen, ["draft", route === "redrive" ? "draft" : "final"]);
+  });
+}
+
+test("captured unique calls merge within a key, and keep the higher priority", async () => {
+  const app = new App("f");
+  const report = app.task("report", (month: number) => month);
+  using jobs = capture(app);
+  await report.submit(1, { unique: "monthly", key: "a", priority: "high" });
+  await report.submit(1, { unique: "monthly", key: "b", priority: "low" });
+  await report.submit(1, { unique: "monthly", key: "a", priority: "low" });
+  assert.deepEqual(
+    jobs.submitted.map((job) => job.options.priority),
+    ["high", "low"],
+  );
+});
+
+for (const [error, attempts] of [
+  [new Error(), 2],
+  [new Delay(), 1],
+  [new Error(), 1],
+  [new Reject("no"), 2],
 ] as const) {
-  test(`a captured unique job yields to a newer one instead of running again: ${error.name} with ${attempts} attempts`, async (t) => {
+  test(`a captured unique job yields to a newer one: ${error.name} with ${attempts} attempts`, async (t) => {
     t.mock.method(console, "error", () => undefined);
     const app = new App("f");
     const seen: string[] = [];
@@ -267,8 +301,8 @@ for (const [error, attempts, isFinal] of [
     using jobs = capture(app, { throwErrors: false });
     const older = await index.submit("draft", { unique: "7" });
     await jobs.run();
-    await assert.rejects(older.result(), { name: isFinal ? "JobFailed" : "JobCancelled" });
-    assert.deepEqual(seen, isFinal ? ["draft", "failure", "final"] : ["draft", "final"]);
+    await assert.rejects(older.result(), { name: "JobCancelled" });
+    assert.deepEqual(seen, ["draft", "final"]);
   });
 }
 

@@ -83,7 +83,7 @@ test("a capture merges the calls of one name", async () => {
   const [index, other] = [app.task("index", echo), app.task("other", echo)];
   using jobs = capture(app);
   const named = await index.submit({ body: "draft" }, { unique: "7" });
-  assert.equal((await index.submit({ body: "final" }, { unique: "7", delay: 5, key: "k" })).id, named.id);
+  assert.equal((await index.submit({ body: "final" }, { unique: "7", delay: 5 })).id, named.id);
   assert.equal((await named.status()).phase, "runnable");
   await other.submit({}, { unique: "7" });
   const equal = await index.submit({ a: 1, b: 2 }, { unique: true });

@@ -50,6 +50,9 @@ class StoredJob:
     starts_later: bool = False
     is_retried: bool = False
     """A client has asked for the next attempt."""
+    deaths: int = 0
+    shared_name: Hashable = None
+    """The name that ties a job, its failure jobs and its replacements together."""
 
     @property
     def is_blocked(self) -> bool:
@@ -80,12 +83,30 @@ class StoredJob:
     def payload(self) -> object:
         return _codec.decode_result(self.body, self.content_type)
 
-    @functools.cached_property
+    @property
+    def is_failure_job(self) -> bool:
+        return self.id.startswith(_FAILURE_PREFIX)
+
+    @property
     def unique_name(self) -> Hashable:
-        """Is None unless the job is unique."""
+        """Is None unless the job is unique, or has a shared name."""
+        return self._given_name or self.shared_name
+
+    def supersedes(self, other: "StoredJob") -> bool:
+        """Reports whether this job outranks another of its name."""
+        return not self.is_failure_job and (other.is_failure_job or other.sequence < self.sequence)
+
+    def inherit_name(self, replaced: "StoredJob") -> None:
+        self.shared_name = replaced.shared_name
+        if option := replaced.headers.get("Workpulling-Unique"):
+            self.headers = {"Workpulling-Unique": option, **self.headers}
+            self.__dict__.pop("_given_name", None)
+
+    @functools.cached_property
+    def _given_name(self) -> Hashable:
         name = self.headers.get("Workpulling-Unique")
         if name != "true":
-            return name and (self.flow, self.type, name)
+            return name and (self.flow, self.type, self.options.get("key"), name)
         return self.flow, self.type, self.options.get("key"), canonical(self.payload)
 
     @property
@@ -146,9 +167,15 @@ class MemoryIntake:
                     answer = _cancel(self._jobs[id])
                     return _ok({}) if self._cancel_batches_of(id) else answer
                 case "POST", "jobs", id, "retry" if id in self._jobs:
-                    return _retry(self._jobs[id])
+                    answer = _retry(self._jobs[id])
+                    self._supersede_by(self._jobs[id])
+                    return answer
                 case "POST", "retries":
-                    return _retry_each([job for job in self._jobs.values() if _matches(job, query)], query.get("state"))
+                    matching = [job for job in self._jobs.values() if _matches(job, query)]
+                    answer = _retry_each(matching, query.get("state"))
+                    for job in matching:
+                        self._supersede_by(job)
+                    return answer
                 case "POST", "batches", name, "close":
                     self._close(name)
                     return self._batch(name)
@@ -170,17 +197,21 @@ class MemoryIntake:
     def is_superseded(self, job: StoredJob) -> bool:
         """Reports whether a newer job of the same unique name has not ended."""
         with self._lock:
-            return any(other.sequence > job.sequence for other in self._unfinished_namesakes(job))
+            return any(other.supersedes(job) for other in self._unfinished_namesakes(job))
 
     def store_failure_job(self, failed: StoredJob, task: str) -> StoredJob | None:
         """Returns None if the dead letter is a failure job itself."""
-        if failed.id.startswith(_FAILURE_PREFIX):
+        if failed.is_failure_job:
             return None
-        options = {"key": failed.key} if failed.key else {}
+        failed.deaths += 1
+        failed.shared_name = failed.unique_name or failed.sequence
+        inherited = {"key": failed.key, "priority": failed.options.get("priority")}
+        options = {name: value for name, value in inherited.items() if value}
         reason = quote(failed.status()["reason"], errors="backslashreplace")
         headers = {"ce-workpullingfailed": quote(failed.id), "ce-workpullingreason": reason}
-        id = f"{_FAILURE_PREFIX}{next(_sequences)}"
+        id = f"{_FAILURE_PREFIX}{failed.sequence}.{failed.deaths}"
         job = StoredJob(self._flow, id, task, failed.body, failed.content_type, options, headers)
+        job.shared_name = failed.shared_name
         with self._lock:
             self._store(job)
         return job
@@ -223,6 +254,16 @@ class MemoryIntake:
     def _member_id(self, id: str) -> str:
         """Hides the digest in the id of a fan-out's member, as a producer does."""
         return f"{id.rsplit('-', 2)[0]}-{hmac.digest(self._id_key, id.encode(), 'sha256').hex()[:24]}"
+
+    def _supersede_by(self, call: StoredJob) -> None:
+        """Cancels the dead letters and the failure jobs that could write after a job that waits."""
+        if not call.waits or (name := call.unique_name) is None:
+            return
+        for other in self._jobs.values():
+            is_waiting_failure_job = other.is_failure_job and other.waits
+            could_write = is_waiting_failure_job or other.state == "dead-lettered"
+            if could_write and other.unique_name == name and call.supersedes(other):
+                other.state = "cancelled"
 
     def _close(self, name: str) -> None:
         self._batches.setdefault(name, {})
@@ -269,7 +310,10 @@ class MemoryIntake:
         return _ok(answers)
 
     def _store_unique(self, job: StoredJob) -> Response:
-        waiting = next((other for other in self._unfinished_namesakes(job) if other.waits), None)
+        calls = (other for other in self._unfinished_namesakes(job) if not other.is_failure_job)
+        waiting = next((other for other in calls if other.waits), None)
+        if waiting and _rank(waiting) > _rank(job):
+            job.options = {**job.options, "priority": waiting.options.get("priority", "normal")}
         if waiting and waiting.answer is None:
             waiting.body, waiting.content_type = job.body, job.content_type
             waiting.options, waiting.headers = job.options, job.headers
@@ -302,6 +346,8 @@ class MemoryIntake:
                 if (earlier.type, earlier.body) != (job.type, job.body):
                     return _problem(422, "id-reused", f"the id {job.id} is known with another payload")
                 return _repeat(earlier)
+            if earlier.state in ("stored", "dead-lettered"):
+                job.inherit_name(earlier)
             _cancel(earlier)
             for members in self._batches.values():
                 if job.id in members:
@@ -310,8 +356,13 @@ class MemoryIntake:
         if batch and not member:
             self._batches[batch][job.id] = job
             self._closed.discard(batch)
+        self._supersede_by(job)
         self._on_stored(job)
         return _ok({"id": job.id, "new": True})
+
+
+def _rank(job: StoredJob) -> int:
+    return ("low", "normal", "high").index(str(job.options.get("priority", "normal")))
 
 
 def _batch_id(name: str) -> str:

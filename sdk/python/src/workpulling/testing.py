@@ -168,10 +168,9 @@ class CapturedJob:
     async def _attempt(self, runner: PlainRunner, options: _Options) -> Outcome:
         self._stored.running = True
         self._submitted = []
-        if self._stored.is_retried:  # the job has been a dead letter, so its failure job stays
-            self._failure_job = None
-        elif self._failure_job and self._failure_job._stored.waits:  # the test retries, so the failure was not final
+        if self._failure_job and self._failure_job._stored.waits:  # the test retries, so the failure was not final
             self._failure_job._stored.state = "cancelled"
+        self._failure_job = None
         self._stored.is_retried = False
         try:
             job = _RecordedJob(self._stored, {"checkpoint": self.outcome and self.outcome.checkpoint, **options})
@@ -184,7 +183,7 @@ class CapturedJob:
         if state != "confirmed" and job.cancelled:
             state = "cancelled"
         self._record(state, answer)
-        self._session.follow_up(self, state, job.last_attempt)
+        self._session.follow_up(self, state)
         result = self._result(answer) if state == "confirmed" else None
         self.outcome = Outcome(
             state, result, answer.error, job.checkpoint, job.reports, job._replaces_worker, self._submitted
@@ -266,13 +265,12 @@ class _Session:
         await self.run_if_eager(runner)
         return response
 
-    def follow_up(self, job: CapturedJob, state: _State, is_last_attempt: bool) -> None:
+    def follow_up(self, job: CapturedJob, state: _State) -> None:
         """Does what a producer does after an attempt that has not succeeded."""
         if job._stored not in self._jobs:  # as in run_job
             return
         intake, task = self._intakes[job.flow], job._declaration.on_failure
-        would_run_again = state == "delayed" or (state == "failed" and not is_last_attempt)
-        if would_run_again and intake.is_superseded(job._stored):
+        if state in ("delayed", "failed", "rejected") and intake.is_superseded(job._stored):
             job._stored.state = "cancelled"
         elif state in ("failed", "rejected") and task and (stored := intake.store_failure_job(job._stored, task)):
             job._failure_job = self._jobs[stored]
