@@ -490,7 +490,7 @@ paths:
       description: Needs the verb `read-payload`. The producer logs who read it.
       responses:
         '200':
-          description: The payload with its content type, and its CloudEvents attributes as headers.
+          description: The payload with its content type, and its CloudEvents attributes as headers. A unique job also has the header Workpulling-Unique.
           content: {'*/*': {}}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1614,6 +1614,8 @@ components:
         phase: {$ref: '#/components/schemas/Phase'}
         blockedBy: {type: string, description: 'What a blocked job waits for, as text for people. A scheduled job has it too if it waits for something other than a start time, a back-off or a delay.'}
         type: {type: string, description: 'The CloudEvents type, unless it is dev.workpulling.job.'}
+        failureJob: {type: string, description: 'With include=batch, the id of its latest failure job, for its owner and for the verb browse.'}
+        failedJob: {type: string, description: 'Likewise, for a failure job, the id of the job that has failed.'}
         batch: {type: string, description: 'With include=batch, the id of the batch whose member or final step it is, for the owner of that batch and for the verb browse.'}
         unfinishedBatches: {type: integer, description: 'With include=batch, the batches that cancelling the job would cancel.'}
         arguments: {type: string, description: 'In a search, the first 100 characters of the data, if it is text.'}
