@@ -43,6 +43,9 @@ var _ = addPromise("A dead letter gets its failure job, unless a newer call supe
 	if !hasFailureTask || !stayedDead || c.heir != nil || c.droppedWhileFull || w.followed(c) {
 		return nil
 	}
+	if w.ran(func(r *run) bool { return r.call == c && r.succeeded() }) { // its handler went on after the drop
+		return nil
+	}
 	var lastRedrive tick
 	if len(c.redrives) > 0 {
 		lastRedrive = c.redrives[len(c.redrives)-1]
