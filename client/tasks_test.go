@@ -40,6 +40,8 @@ func TestAFailureJobCanBeCorrected(t *testing.T) {
 	page, err := f.flow.Jobs(ctx, client.JobFilter{State: "blocked"}, 0, 1)
 	f.Expect(page.Items, err).To(ConsistOf(HaveField("ID", HavePrefix("||failure|"))))
 	job := page.Items[0]
+	f.Expect(f.flow.Job(ctx, job.ID)).To(HaveField("FailedJob", "local|0"))
+	f.Expect(f.flow.Job(ctx, "local|0")).To(HaveField("FailureJob", job.ID))
 
 	event, err := f.flow.Event(ctx, job)
 	f.Expect(event.Attributes, err).To(And(HaveKey("workpullingfailed"), HaveKeyWithValue("workpullingreason", ContainSubstring("größer"))))
@@ -51,4 +53,28 @@ func TestAFailureJobCanBeCorrected(t *testing.T) {
 
 	f.Expect(f.flow.ResumeTask(ctx, "mark_failed")).To(Succeed())
 	f.eventuallyStatus().Should(HaveField("Live.Totals.Confirmed", BeEquivalentTo(1)))
+}
+
+func TestAnEditKeepsAUniqueName(t *testing.T) {
+	f, ctx := newFixture(t), t.Context()
+	f.start("", 0)
+	call := func(id, payload string) client.Receipt {
+		event := client.Event{Source: "shop", ID: id, ContentType: "text/plain", Payload: []byte(payload), UniqueName: "größe 7"}
+		receipt, err := f.flow.Resubmit(ctx, event)
+		f.Expect(err).NotTo(HaveOccurred())
+		return receipt
+	}
+	first := call("1", "draft")
+	f.Expect(f.flow.Cancel(ctx, first.ID, "")).To(HaveField("Cancelled", 1))
+	call("1", "corrected")
+	job, err := f.flow.Job(ctx, first.ID)
+	f.Expect(err).NotTo(HaveOccurred())
+	event, err := f.flow.Event(ctx, job)
+	f.Expect(event.UniqueName, err).To(Equal("größe 7"))
+
+	event.Payload, event.Unique, event.UniqueName = []byte("edited"), false, "" // as a client of 0.8 sends it
+	f.Expect(f.flow.Resubmit(ctx, event)).To(HaveField("New", true))
+	f.Expect(f.flow.Payload(ctx, first.ID)).To(Equal(client.Content{
+		ContentType: "text/plain", Body: []byte("edited"), Unique: true, UniqueName: "größe 7",
+	}))
 }

@@ -113,8 +113,14 @@ func (p *Producer) check(s *submission) (err error) {
 	if s.entry.Replaces != nil && protocol.IsFailureJob(s.entry.Job.MessageID) { // the id exists, and the submitter may replace its job
 		scheduleOf = p.parseOptions
 	}
-	if s.schedule, err = scheduleOf(s.entry.Job, s.entry.Submitter); err != nil || s.entry.Replaces == nil {
+	if s.schedule, err = scheduleOf(s.entry.Job, s.entry.Submitter); err != nil {
 		return err
+	}
+	if given := s.entry.Schedule; given != nil {
+		s.schedule = new(*given)
+	}
+	if s.entry.Replaces == nil {
+		return nil
 	}
 	s.schedule = withUniqueName(s.schedule, s.entry.Replaces.Unique)
 	_, err = protocol.ParseSchedule(s.entry.Job.Headers, p.options.Clock.Now()) // not a repeat, so its options must be valid

@@ -209,7 +209,7 @@ func (sb *submitter) advance() {
 		s.token = token
 		sb.open[token] = s
 		sb.host.produce(protocol.Produced{
-			Session: sb.session, Token: s.token, Job: s.entry.Job, Schedule: cmp.Or(s.entry.Schedule, s.schedule), Submitter: s.entry.Submitter,
+			Session: sb.session, Token: s.token, Job: s.entry.Job, Schedule: s.schedule, Submitter: s.entry.Submitter,
 			Replaces: s.entry.Replaces,
 		}, s.entry.Digest)
 	}

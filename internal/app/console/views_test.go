@@ -34,8 +34,8 @@ func pagesWith(text string) map[string]any {
 	page := flowPage{Flow: "a", Status: answer[flowStatus]{Value: flowStatus{Status: status}}}
 	job := client.Job{
 		ID: text, Type: text, State: "stored", Phase: "running", Key: text + "2", Batch: text, Worker: text, Reason: text, BlockedBy: strings.ReplaceAll(text, "`", ""),
-		Progress: client.Progress{Message: text},
-		History:  []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}, {Log: &jobjson.Log{Text: text, NotKept: text}}},
+		Progress: client.Progress{Message: text}, FailedJob: text,
+		History: []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}, {Log: &jobjson.Log{Text: text, NotKept: text}}},
 	}
 	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1, Failing: true}}}}
 	overview.addWorkers(status.Live.Workers)
@@ -57,13 +57,14 @@ func pagesWith(text string) map[string]any {
 	batches.Batches.Value.Items[0].FinalStep = client.FinalStep{ID: text, State: "held", HeldBy: text, HeldByState: "cancelled"}
 	batch := batchPage{jobsPage: jobs, Batch: answer[client.Batch]{Value: batches.Batches.Value.Items[0]}}
 	form := editForm{Flow: "a"}
-	form.Value.Event = client.Event{ContentType: text, Key: text, Attributes: map[string]string{text: text}}
+	form.Value.Event = client.Event{ContentType: text, Key: text, Attributes: map[string]string{text: text}, Unique: true, UniqueName: text}
 	return map[string]any{
 		"batches": batches, "batch": batch, "edit-form": form, "search": search, "search-step": step,
 		"frame": text, "flows": answer[[]client.Status]{Value: []client.Status{status}}, "overview": overview, "jobs": jobs,
-		"job": jobPage{flowPage: page, ID: text, Job: answer[client.Job]{Value: job}, Timeline: timelineOf(job)}, "dead-letters": letters,
-		"problem": &client.Error{Kind: client.ErrForbidden, Message: text},
-		"content": contentPage{answer: answer[preview]{Value: previewOf(client.Content{ContentType: text, Body: []byte("x" + text)})}},
+		"job":          jobPage{flowPage: page, ID: text, Job: answer[client.Job]{Value: job}, Timeline: timelineOf(job), FailureJob: job},
+		"dead-letters": letters,
+		"problem":      &client.Error{Kind: client.ErrForbidden, Message: text},
+		"content":      contentPage{answer: answer[preview]{Value: previewOf(client.Content{ContentType: text, Body: []byte("x" + text), Unique: true, UniqueName: text})}},
 	}
 }
 
@@ -299,6 +300,21 @@ func TestAJobThatHasEndedOffersToCancelItsFanOuts(t *testing.T) {
 		job := answer[client.Job]{Value: client.Job{ID: "a", State: "confirmed", UnfinishedBatches: batches}}
 		if strings.Contains(htmlOf(t, "job", jobPage{Job: job}), "Cancel fan-outs") != want {
 			t.Errorf("with %d batches, the button is shown: %t", batches, !want)
+		}
+	}
+}
+
+func TestAJobShowsItsUniqueNameAndItsFailureJob(t *testing.T) {
+	pages := pagesWith("article-7")
+	for name, wanted := range map[string][]string{
+		"content":   {`Unique under the name <span class="mono">article-7</span>`},
+		"edit-form": {`Yes, under the name <span class="mono">article-7</span>`, "It also keeps its owner."},
+		"job":       {`id="failure-job"`, `id="failed-job"`},
+	} {
+		for _, want := range wanted {
+			if page := htmlOf(t, name, pages[name]); !strings.Contains(page, want) {
+				t.Errorf("%s lacks %s:\n%s", name, want, page)
+			}
 		}
 	}
 }
