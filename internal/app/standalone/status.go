@@ -138,8 +138,8 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 	return s
 }
 
-// lastingProblems leaves out what ends by itself, and the warnings about the queue's room, which say nothing
-// about the outcomes of jobs. It adds the batches that still await their final step, whose submitter would find no run.
+// lastingProblems leaves out what ends by itself, the jobs of schedules that the next run goes on with, and the warnings about the
+// queue's room, which say nothing about outcomes. It adds the batches that still await their final step, whose submitter would find no run.
 func lastingProblems(flow flowstate.Flow, stats endpoint.ProducerStats, report *protocolv1.FlowStats) []flowstate.Problem {
 	if stats.UnsealedBatches > 0 {
 		report = proto.CloneOf(report)
@@ -148,8 +148,15 @@ func lastingProblems(flow flowstate.Flow, stats endpoint.ProducerStats, report *
 	}
 	return slices.DeleteFunc(flow.Problems(report), func(p flowstate.Problem) bool {
 		aboutRoom := p.Severity == v1alpha1.SeverityWarning && flowstate.ConditionOf(p.Reason) == v1alpha1.ConditionQueueAvailable
-		return aboutRoom || p.Severity == v1alpha1.SeverityTransient
+		aboutSchedules := onlySchedules(stats) && isAboutUnfinishedJobs(p)
+		return aboutRoom || aboutSchedules || p.Severity == v1alpha1.SeverityTransient
 	})
+}
+
+// isAboutUnfinishedJobs reports whether a problem is that jobs fail or wait, although they can go on without a person.
+func isAboutUnfinishedJobs(p flowstate.Problem) bool {
+	needsPerson := []string{v1alpha1.ReasonJobHeldBack, v1alpha1.ReasonScheduleInvalid, v1alpha1.ReasonSuspendedTaskUnknown}
+	return flowstate.ConditionOf(p.Reason) == v1alpha1.ConditionDeliveryStalled && !slices.Contains(needsPerson, p.Reason)
 }
 
 func onlySchedules(stats endpoint.ProducerStats) bool {
