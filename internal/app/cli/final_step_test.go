@@ -54,16 +54,16 @@ func TestACancellationSaysWhatBecomesOfTheFinalStep(t *testing.T) {
 	t.Parallel()
 	s := startSteered(t)
 	s.fanOut("may", "--delay 1h --key acme", "ok\n", "ok")
-	for _, whole := range []string{"batches cancel jobs may", "jobs cancel jobs --batch-id may", "jobs cancel jobs --all"} {
+	for _, whole := range []string{"batches cancel jobs may", "jobs cancel jobs --batch-id may", "jobs cancel jobs --all", "jobs cancel jobs --key acme"} {
 		s.prints(whole+" --dry-run", 0, `^This includes 1 final step\..*later\.\nWould cancel 2 jobs\.\n$`)
 		s.prints(whole, exitUsage, `includes 1 final step`, `\(now 2\)`)
 	}
-	for _, members := range []string{"may-1", "--key acme", "--batch-id may --key acme"} {
+	for _, members := range []string{"may-1", "--id-prefix local|may", "--batch-id may --key acme"} {
 		s.prints("jobs cancel jobs --dry-run "+members, 0, `^A cancelled member .* holds its final step.*\nWould cancel 1 job\.\n$`)
 	}
 	s.prints("submit jobs --batch-id may --key acme --delay 1h --lines "+s.file("more", "ok\nlate\n"), exitFailed, `already has its final step`)
 	s.prints("submit jobs --replace --id-field id --lines "+s.file("full", `{"id":"batches/may|1"}`), exitFailed, `a task's full id`)
-	s.prints("jobs cancel jobs --key acme --yes", 0, `Cancelled 1 job\.`)
+	s.prints("jobs cancel jobs --batch-id may --key acme --yes", 0, `Cancelled 1 job\.`)
 	s.until("batches status jobs may", `held by local\|may-1 \(cancelled\)`)
 	s.prints("batches cancel jobs may --yes -o json", 0, `"cancelled": 1`, `"matched": 1`, `"finalSteps": 1`)
 	s.prints("batches status jobs may", 0, `State: +cancelled`, `Step state: +cancelled`)
