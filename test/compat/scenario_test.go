@@ -44,6 +44,7 @@ const (
 	outboxRows    feature = "0.7.0"
 	taskTables    feature = "0.8.0" // and unique names and failure jobs
 
+	outboxActions  feature = "0.9.0" // and the levels of sources
 	recordedStarts feature = "0.9.0" // and attempts in the table of tasks
 	parents        feature = "0.9.0" // and keyed ids of members, and steps with an inherited key
 )
@@ -287,6 +288,9 @@ func (s *scenario) leaveOutboxRows() {
 		// Only this environment has a driver for PostgreSQL.
 		python := strings.TrimSpace(string(s.runClient([]string{current.path("hack/conda-tool.sh"), absolute(s.t, current.path("sdk/conda-packages-newest.txt"))})))
 		f.OutboxJobs = strings.Fields(string(s.runClient(s.programs.command(s.t, f.Language, "outbox"), "PATH="+python+":"+os.Getenv("PATH"))))
+		if s.has(outboxActions) { // a release that took it for a job would have one too many
+			s.execute(`INSERT INTO ` + f.Name + `_outbox (payload, attributes) VALUES ('', '{"workpulling-id": "unknown", "@action": "cancel"}')`)
+		}
 	}
 }
 
