@@ -162,7 +162,9 @@ test("a unique name has one route", async () => {
 test("a captured job can submit a transactional name", async () => {
   const app = new App("shop", { transaction: () => undefined });
   const index = taskOf(app);
-  const parent = app.task("parent", async () => void (await index.submit(1, { unique: "a" })));
+  const parent = app.task("parent", async () => {
+    await index.submit(1, { unique: "a" });
+  });
   assert.equal((await runJob(parent, undefined)).submitted.length, 1);
 });
 
