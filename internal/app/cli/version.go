@@ -10,7 +10,7 @@ import (
 )
 
 // sourceVersion is the version of this tree. The charts and the SDKs repeat it.
-const sourceVersion = "0.8.0"
+const sourceVersion = "0.9.0"
 
 // pseudoVersion matches the time and commit in the version that Go gives to a commit without a tag.
 var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})`)
