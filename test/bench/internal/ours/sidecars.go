@@ -31,7 +31,7 @@ import (
 type Sidecars struct {
 	Backend Backend
 	// Streams says that the apps speak gRPC with their sidecars; otherwise they speak HTTP. With Tasks, those jobs are typed tasks,
-	// and the flow is that of `workpulling init --tasks`.
+	// and the flow is that of `workpulling init --tasks`, without its History.
 	Streams, Tasks bool
 	// History says that each job logs ten lines, and that the flow keeps logs and inputs.
 	History bool
