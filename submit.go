@@ -13,6 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
@@ -160,7 +161,7 @@ type submitter struct {
 		Push(entry endpoint.Submission)
 		PushAll(entries []endpoint.Submission)
 	}
-	unique uniqueClient
+	unique pb.UniqueJobsClient
 	life   *lifecycle
 	slots  *semaphore.Weighted
 	manual bool
@@ -168,8 +169,6 @@ type submitter struct {
 
 	log         logr.Logger
 	warnedAsync atomic.Bool
-	// takesNames is set once the producer is known to support JobOptions.UniqueName.
-	takesNames atomic.Bool
 	// remote is set in a Client. No source reads an outbox for a Producer, which may stand in for InTx in a test.
 	remote bool
 

@@ -3,39 +3,13 @@ package workpulling
 import (
 	"context"
 	"fmt"
-	"slices"
 
-	"github.com/workpulling/workpulling/runtime/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/tracing"
 )
 
 var errUniqueNeedsSubmit = fmt.Errorf("%w: only Submit takes a job with the option Unique or UniqueName", protocol.ErrInvalid)
-
-type uniqueClient interface {
-	pb.UniqueJobsClient
-	pb.JobsClient
-}
-
-// checkUniqueName refuses a name that the producer would take for a header of the user. Its jobs would overlap.
-func (s *submitter) checkUniqueName(ctx context.Context, name string) error {
-	if err := protocol.CheckID("UniqueName", name); err != nil {
-		return translated(err)
-	}
-	if s.takesNames.Load() {
-		return nil
-	}
-	response, err := s.unique.GetCapabilities(ctx, &pb.GetCapabilitiesRequest{})
-	if err != nil {
-		return callError(ctx, err)
-	}
-	if !slices.Contains(response.GetCapabilities(), jobs.CanNameUnique) {
-		return fmt.Errorf("%w: UniqueName needs a producer of 0.8 or later, whose queue is no plain WorkQueue", ErrUnsupported)
-	}
-	s.takesNames.Store(true)
-	return nil
-}
 
 // submitUnique uses a call of its own, because the stream stores every job without merging.
 func (s *submitter) submitUnique(ctx context.Context, job Job) (Receipt, error) {
@@ -44,8 +18,8 @@ func (s *submitter) submitUnique(ctx context.Context, job Job) (Receipt, error) 
 			return Receipt{}, fmt.Errorf("%w: the task is Transactional, so a call with a UniqueName needs InTx; "+
 				"a direct one could overtake the call of an earlier transaction", ErrInvalid)
 		}
-		if err := s.checkUniqueName(ctx, name); err != nil {
-			return Receipt{}, err
+		if err := protocol.CheckID("UniqueName", name); err != nil {
+			return Receipt{}, translated(err)
 		}
 	}
 	wire := protocol.Job{MessageID: job.ID, Headers: job.Options.addTo(job.Headers), Payload: job.Payload}

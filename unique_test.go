@@ -4,10 +4,6 @@ import (
 	"context"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
-
-	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 func TestUniqueTask(t *testing.T) {
@@ -51,13 +47,6 @@ func TestUniqueTask(t *testing.T) {
 	equal(t, stored, ids)
 }
 
-// oldProducer has the capabilities of 0.7, and no other method.
-type oldProducer struct{ uniqueClient }
-
-func (oldProducer) GetCapabilities(context.Context, *pb.GetCapabilitiesRequest, ...grpc.CallOption) (*pb.GetCapabilitiesResponse, error) {
-	return &pb.GetCapabilitiesResponse{Capabilities: []string{"unique"}}, nil
-}
-
 func TestUniqueNameIsRefused(t *testing.T) {
 	p := newTestProducer(t)
 	index, named := NewTask[int, struct{}]("index", nil), JobOptions{UniqueName: "article-7"}
@@ -73,6 +62,4 @@ func TestUniqueNameIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { wantError(t, call(), ErrInvalid) })
 	}
-	_, err = (&submitter{unique: oldProducer{}}).submitUnique(t.Context(), job)
-	wantError(t, err, ErrUnsupported)
 }

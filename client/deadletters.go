@@ -43,7 +43,6 @@ func (f DeadLetterFilter) query() url.Values {
 	query := queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timetext.FormatTime(f.From), "to", timetext.FormatTime(f.To))
 	if f.Type != "" {
 		query.Set("type", f.Type)
-		query.Set("all", "false") // sent until 0.9, because producers of 0.7 demand it beside other filters
 	}
 	return query
 }

@@ -16,7 +16,6 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
-	"github.com/workpulling/workpulling/runtime/jobjson"
 )
 
 const (
@@ -237,9 +236,6 @@ func problemIn(response *http.Response) error {
 	return p.toError()
 }
 
-// heldRefused is a part of the error of a producer of 0.7, which holds no final steps. It is read until 0.9.
-const heldRefused = `state "` + jobjson.StateHeld + `" is `
-
 const upgradeAdvice = "restart the run, or in a cluster upgrade the operator and set the flow's spec.runtime.updatePolicy to Rolling"
 
 func (p problem) toError() *Error {
@@ -254,9 +250,6 @@ func (p problem) toError() *Error {
 	case e.Problem == "no-such-path", e.Problem == "method-not-allowed":
 		e.Kind = ErrUnsupported
 		e.Message = "the flow's producer is of an older release that cannot do this; " + upgradeAdvice
-	case strings.Contains(p.Detail, heldRefused):
-		e.Kind = ErrUnsupported
-		e.Message = "the flow's producer is of an older release that cannot do this for the state held; " + upgradeAdvice
 	case p.Status == http.StatusNotImplemented:
 		e.Kind = ErrUnsupported
 	case p.Status == http.StatusUnauthorized:

@@ -111,12 +111,3 @@ func TestSubmitWaitsForRoomButNotForAnOutage(t *testing.T) {
 		}
 	})
 }
-
-func TestAProducerThatLacksAStateIsCalledTooOld(t *testing.T) {
-	for state, want := range map[string]error{"held": ErrUnsupported, "sleepy": ErrInvalid} {
-		flow, _ := script(fmt.Sprintf(`400 {"status":400,"detail":"state \"%s\" is none of [stored]"}`, state))
-		if _, err := flow.Jobs(t.Context(), JobFilter{State: state}, 0, 0); !errors.Is(err, want) || !strings.Contains(err.Error(), state) {
-			t.Errorf("%s: got %v, want %v", state, err, want)
-		}
-	}
-}

@@ -24,10 +24,7 @@ func (f *Flow) SuspendTask(ctx context.Context, task string) (known bool, err er
 		return false, err
 	}
 	r, reportErr := f.report(ctx) // a task can be suspended while the producer is down
-	switch {
-	case reportErr == nil && r.LimitedTasks == nil:
-		return false, errorf(ErrUnsupported, "the producer of flow %s is of an older release that cannot suspend a task; %s", f.name, upgradeAdvice)
-	case r.DeclaredTasks.Lacks(task):
+	if r.DeclaredTasks.Lacks(task) {
 		return false, errorf(ErrNotFound, "no worker of flow %s has the task %q; %s", f.name, task, r.DeclaredTasks.Suggest(task))
 	}
 	if _, err := f.client.backend.setTaskSuspended(ctx, f.name, task, true); err != nil || errors.Is(reportErr, ErrForbidden) {

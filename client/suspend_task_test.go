@@ -45,7 +45,6 @@ func TestSuspendTaskChecksTheNameAndAwaitsTheProducer(t *testing.T) {
 		"undeclared":     {task: "x", answers: []string{`200 {"limitedTasks":[{"type":"x","suspended":true}]}`}, edited: true},
 		"producer down":  {task: "mail", answers: []string{"lost", "lost", confirmed}, known: true, edited: true},
 		"only may patch": {task: "mail", answers: []string{"403 {}"}, edited: true},
-		"older producer": {task: "mail", answers: []string{"200 {}"}, want: ErrUnsupported},
 	} {
 		testkit.Synctest(t, func(t *testing.T) {
 			flow, producer := script(c.answers...)

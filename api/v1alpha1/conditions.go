@@ -498,7 +498,7 @@ const (
 const (
 	// ReasonFeaturesSupported: the producers and the bound workers support the spec.
 	ReasonFeaturesSupported = "FeaturesSupported"
-	// ReasonProducerOutdated: the producer is of a release before 0.7, or ignores
+	// ReasonProducerOutdated: the producer is of a release before 0.8, or ignores
 	// fields of the spec. Ready is False with this reason, although the producer keeps
 	// running.
 	ReasonProducerOutdated = "ProducerOutdated"

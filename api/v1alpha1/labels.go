@@ -76,9 +76,6 @@ const (
 	// AnnotationFlows is the list of the flows that a worker pulls from: their
 	// names, sorted and separated by commas.
 	AnnotationFlows = "workpulling.dev/flows"
-	// AnnotationLease tells a producer of release 0.7 that only the process that holds
-	// the worker's Lease may pull jobs. Later producers demand that of every worker.
-	AnnotationLease = "workpulling.dev/lease"
 	// AnnotationRuntimeRevision is the hash of the sidecar's image and configuration. It
 	// is separate from the label workpulling.dev/revision, because a new sidecar does not
 	// change the template (runtime.updatePolicy decides).
@@ -89,12 +86,6 @@ const (
 const (
 	// EvictableMaintained is the only value.
 	EvictableMaintained = "Maintained"
-)
-
-// Values of the annotation lease.
-const (
-	// LeaseRequired says that the Lease decides which process of the pod may pull.
-	LeaseRequired = "Required"
 )
 
 // Annotations of flows, pools and the Secret of the certificate authority.

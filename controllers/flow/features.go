@@ -9,7 +9,11 @@ import (
 	"github.com/workpulling/workpulling/controllers/flowstats"
 	"github.com/workpulling/workpulling/controllers/internal/conditions"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
+
+// unsupportedRuntime describes a runtime below protocol.MinLevel.
+const unsupportedRuntime = "a runtime before 0.8, which this operator does not support"
 
 // leveledField is a field of a spec that a runtime below some protocol.Level ignores.
 type leveledField struct {
@@ -22,17 +26,7 @@ type leveledField struct {
 
 // leveledFields has a row for each field that a supported release ignores, if that could lose a job or
 // give a wrong result.
-var leveledFields = []leveledField{
-	{name: "the default of spec.deduplicationWindowSeconds, and so forgets ids before their results", level: 1, used: func(o *observation) bool {
-		return o.flow.Spec.Results != nil && o.flow.Spec.DeduplicationWindowSeconds == 0
-	}},
-	{name: "spec.suspendTasks", level: 1, used: func(o *observation) bool { return len(o.flow.Spec.SuspendTasks) > 0 }},
-	{name: "spec.jobsMaySubmit of a pool, and so refuses its submissions", level: 1, used: func(o *observation) bool {
-		return slices.ContainsFunc(o.pools, func(p v1alpha1.WorkerPool) bool { return p.JobsMaySubmit() })
-	}},
-	// Only a producer that applies these reports them, so this row can name only its standbys.
-	{name: "the limits and failure tasks that the workers declare", level: 1, used: func(o *observation) bool { return o.stats.Stats.GetAppliesTasks() }},
-}
+var leveledFields []leveledField
 
 // featureConditions returns the conditions that the spec calls for, and the types of the others.
 func (o *observation) featureConditions() (present []conditions.Condition, absent []string) {
@@ -53,18 +47,21 @@ func (o *observation) featureConditions() (present []conditions.Condition, absen
 func (o *observation) featuresSupported() conditions.Condition {
 	const kind = v1alpha1.ConditionFeaturesSupported
 	s := o.stats.Stats
-	if s.GetLevel() == 0 && !flowstats.Loaded(s) { // only its counts tell 0.7 from an older release
-		return o.unreported(kind)
-	}
-	if s.GetLevel() == 0 && len(s.GetJobs().GetWaits()) == 0 {
-		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
-			"the producer runs a runtime before 0.7, which this operator does not support", o.producerUpdate()))
+	if s.GetLevel() < protocol.MinLevel {
+		if !flowstats.Loaded(s) {
+			return o.unreported(kind)
+		}
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated, "the producer runs "+unsupportedRuntime, o.producerUpdate()))
 	}
 	if fields := o.ignoredAt(s.Level, leveledFields); fields != "" {
 		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
 			"the producer runs an older runtime that ignores "+fields, o.producerUpdate()))
 	}
 	for _, standby := range o.stats.Standbys {
+		if standby.Level < protocol.MinLevel {
+			return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonStandbyOutdated,
+				"standby "+standby.PodName+" runs "+unsupportedRuntime, o.producerUpdate()))
+		}
 		if fields := o.ignoredAt(standby.Level, leveledFields); fields != "" {
 			return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonStandbyOutdated, fmt.Sprintf(
 				"standby %s runs an older runtime that would ignore %s after a takeover", standby.PodName, fields), o.producerUpdate()))

@@ -23,46 +23,6 @@ func withFeatures() *observation {
 	return o
 }
 
-func TestAProducerOf07IsReportedIfIDsShouldStayWithResults(t *testing.T) {
-	for window, want := range map[int32]string{0: v1alpha1.ReasonProducerOutdated, 600: v1alpha1.ReasonFeaturesSupported} {
-		o := withFeatures()
-		o.flow.Spec.DeduplicationWindowSeconds = window
-		o.stats.Stats.Level, o.stats.Stats.Jobs.Waits = 0, []int64{0}
-		if got := o.featuresSupported(); got.Reason != want {
-			t.Errorf("with the window %d, the condition is %+v, want %s", window, got, want)
-		}
-	}
-}
-
-func TestAProducerOf07IsReportedIfItWouldIgnoreTasks(t *testing.T) {
-	o := serving()
-	o.flow.Spec.SuspendTasks = []string{"mail"}
-	o.stats.Stats.Level, o.stats.Stats.Jobs = 0, &protocolv1.JobCounts{Waits: []int64{0}}
-	if got := o.featuresSupported(); got.Reason != v1alpha1.ReasonProducerOutdated || !strings.Contains(got.Message, "spec.suspendTasks") {
-		t.Errorf("with a suspended task, the condition is %+v", got)
-	}
-	o = serving()
-	o.stats.Stats.AppliesTasks = true
-	o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1"}}
-	if got := o.featuresSupported(); got.Reason != v1alpha1.ReasonStandbyOutdated || !strings.Contains(got.Message, "that the workers declare") {
-		t.Errorf("with declared limits, the condition is %+v", got)
-	}
-}
-
-func TestAProducerOf07IsReportedIfAPoolsJobsMaySubmit(t *testing.T) {
-	for value, want := range map[v1alpha1.Switch]string{
-		v1alpha1.SwitchEnabled: v1alpha1.ReasonProducerOutdated, v1alpha1.SwitchDisabled: v1alpha1.ReasonFeaturesSupported,
-	} {
-		o := serving()
-		o.pools = []v1alpha1.WorkerPool{{}, {Spec: v1alpha1.WorkerPoolSpec{JobsMaySubmit: value}}}
-		o.stats.Stats.Level, o.stats.Stats.Jobs = 0, &protocolv1.JobCounts{Waits: []int64{0}}
-		got := o.featuresSupported()
-		if got.Reason != want || strings.Contains(got.Message, "spec.jobsMaySubmit") != (value == v1alpha1.SwitchEnabled) {
-			t.Errorf("with the value %s, the condition is %+v, want %s", value, got, want)
-		}
-	}
-}
-
 func TestStatusListsTheLimitedTasks(t *testing.T) {
 	o := serving()
 	o.stats.Stats.LimitedTasks = []*protocolv1.LimitedTask{{Name: "locate", StartsPerSecond: 2, Waits: []int64{waits.TaskRate: 7}}}
@@ -80,12 +40,12 @@ func TestStatusListsTheLimitedTasks(t *testing.T) {
 func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 	table := leveledFields
 	leveledFields = []leveledField{
-		{name: "spec.limits", level: protocol.Level, used: func(o *observation) bool { return o.flow.Spec.Limits != nil }},
-		{name: "spec.history", level: protocol.Level, needsWorkers: true, used: func(o *observation) bool { return o.flow.Spec.History.Logs != "" }},
+		{name: "spec.limits", level: protocol.MinLevel + 1, used: func(o *observation) bool { return o.flow.Spec.Limits != nil }},
+		{name: "spec.history", level: protocol.MinLevel + 1, needsWorkers: true, used: func(o *observation) bool { return o.flow.Spec.History.Logs != "" }},
 	}
 	t.Cleanup(func() { leveledFields = table })
 	belowFloor := func(o *observation) { o.stats.Stats.Level = 0 }
-	atFloor := func(o *observation) { o.stats.Stats.Level, o.stats.Stats.Jobs.Waits = 0, []int64{0} }
+	atFloor := func(o *observation) { o.stats.Stats.Level = protocol.MinLevel }
 	useFields := func(o *observation) {
 		o.flow.Spec.Limits, o.flow.Spec.History.Logs = &v1alpha1.LimitsSpec{}, v1alpha1.SwitchEnabled
 	}
@@ -107,12 +67,12 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			},
 			want: map[string]string{"Ready": "True/Serving", "DeliveryStalled": "False/NotStalled"},
 		},
-		"a producer before 0.7": {
+		"a producer before 0.8": {
 			edit: belowFloor,
 			want: map[string]string{"Ready": "False/ProducerOutdated", "FeaturesSupported": "False/ProducerOutdated", "Stalled": "True/ProducerOutdated"},
-			text: []string{"before 0.7", "loses the jobs", "kubectl patch -n shop wpf orders"},
+			text: []string{"before 0.8", "loses the jobs", "kubectl patch -n shop wpf orders"},
 		},
-		"a producer before 0.7 that is being replaced": {
+		"a producer before 0.8 that is being replaced": {
 			edit: func(o *observation) { belowFloor(o); o.flow.Spec.Runtime.UpdatePolicy = v1alpha1.UpdateRolling },
 			want: map[string]string{"Ready": "False/ProducerOutdated", "Stalled": "", "Reconciling": "True/ProducerOutdated"},
 		},
@@ -120,7 +80,7 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			edit: func(o *observation) { belowFloor(o); o.stats.Stats.State = "Loading" },
 			want: map[string]string{"Ready": "False/QueueLoading", "FeaturesSupported": "Unknown/ProducerSilent"},
 		},
-		"a producer and workers of 0.7": {
+		"a producer and workers of 0.8": {
 			edit: atFloor,
 			want: map[string]string{"Ready": "True/Serving", "FeaturesSupported": "True/FeaturesSupported"},
 		},
@@ -129,10 +89,16 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			want: map[string]string{"Ready": "False/ProducerOutdated", "FeaturesSupported": "False/ProducerOutdated"},
 			text: []string{"ignores spec.limits, spec.history;"},
 		},
+		"a standby before 0.8": {
+			edit: func(o *observation) { o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1"}} },
+			want: map[string]string{"Ready": "True/StandbyOutdated", "FeaturesSupported": "False/StandbyOutdated"},
+			text: []string{"standby orders-producer-1", "before 0.8"},
+		},
 		"a standby below the level of fields": {
 			edit: func(o *observation) {
 				useFields(o)
-				o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1"}}
+				o.stats.Stats.Level = protocol.MinLevel + 1
+				o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1", Level: protocol.MinLevel}}
 			},
 			want: map[string]string{"Ready": "True/StandbyOutdated", "FeaturesSupported": "False/StandbyOutdated"},
 			text: []string{"standby orders-producer-1"},
@@ -140,7 +106,8 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 		"workers below the level of a field": {
 			edit: func(o *observation) {
 				useFields(o)
-				o.stats.Stats.Workers = []*protocolv1.BoundWorker{{Pool: "b"}, {Pool: "a"}, {Pool: "b"}, {Pool: "c", Level: protocol.Level}}
+				o.stats.Stats.Workers = []*protocolv1.BoundWorker{{Pool: "b"}, {Pool: "a"}, {Pool: "b"}, {Pool: "c", Level: protocol.MinLevel + 1}}
+				o.stats.Stats.Level = protocol.MinLevel + 1
 			},
 			want: map[string]string{"Ready": "True/WorkersOutdated", "FeaturesSupported": "False/WorkersOutdated"},
 			text: []string{"ignores spec.history;", "kubectl patch -n shop wpool a b --type"},
@@ -239,7 +206,7 @@ func TestStatusCountsJobsOnlyIfTheProducerDoes(t *testing.T) {
 	}
 	o.stats.Stats.Jobs = nil
 	if status, _ := makeStatus(o, plan{}, applied{}); status.Jobs != nil {
-		t.Errorf("a producer before 0.7 has the counts %+v", status.Jobs)
+		t.Errorf("a report without counts gave %+v", status.Jobs)
 	}
 }
 

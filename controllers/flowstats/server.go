@@ -110,8 +110,7 @@ func (s *Server) Report(stream grpc.BidiStreamingServer[protocolv1.FlowStats, pr
 				Reason: fmt.Sprintf("pod %s reports for flow %s/%s, which it does not serve", producer.Pod, stats.Namespace, stats.Flow),
 			})
 		}
-		// ExplainsWorkers is set until 0.9, because producers of 0.7 ignore the failures without it.
-		ack := &protocolv1.FlowStatsAck{ExplainsWorkers: true, WorkerFailures: s.Registry.workerFailures(flow, stats.UnexplainedWorkers)}
+		ack := &protocolv1.FlowStatsAck{WorkerFailures: s.Registry.workerFailures(flow, stats.UnexplainedWorkers)}
 		if previous == nil || previous.Session != stats.Session {
 			// Read first: accepting the report may replace the watermark with a regressed one.
 			if ack.Watermark, err = s.storedWatermark(stream.Context(), stats); err != nil {

@@ -223,7 +223,6 @@ func TestRetriesExpireUnlessTheFlowSaysRetry(t *testing.T) {
 	}
 }
 
-// A producer of 0.7 reads 0 as zero, so the document always has a window and a bound.
 func TestTheDefaultsOfRetention(t *testing.T) {
 	type retention struct {
 		Window, MaxBytes int64

@@ -52,7 +52,6 @@ func (b Builder) WorkerPod(pool *v1alpha1.WorkerPool, name string) (*corev1.Pod,
 	pod.Annotations[mesh.IstioExcludedPorts] = strconv.Itoa(runtimeconfig.PortTransport)
 	maps.Copy(pod.Annotations, template.Annotations)
 	pod.Annotations[v1alpha1.AnnotationRuntimeRevision] = runtimeRevision
-	pod.Annotations[v1alpha1.AnnotationLease] = v1alpha1.LeaseRequired // until 0.9, because producers of 0.7 check no Lease without it
 	pod.Annotations[v1alpha1.AnnotationFlows] = strings.Join(slices.Sorted(slices.Values(pool.Spec.Flows)), separator)
 
 	if !b.NoWorkerSpread {

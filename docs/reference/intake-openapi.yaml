@@ -1501,7 +1501,7 @@ components:
       name: all
       in: query
       description: >-
-        true takes the place of a filter. false is accepted with type, and producers of 0.7 demand it if type is combined with another filter.
+        true takes the place of a filter. false is accepted with type, and means nothing.
       schema: {enum: ['true', 'false']}
     JobLimit:
       name: limit

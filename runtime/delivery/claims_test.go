@@ -25,7 +25,7 @@ func (tw *testWorker) claimsIn() []protocol.Claim {
 
 // forge registers with claims as if the worker had sent them.
 func (tw *testWorker) forge(claims ...protocol.Claim) {
-	tw.inject(protocol.RegisterConsumer{Version: protocol.Version, Nonce: tw.w.rnd.ID(), Incarnation: tw.inc, Window: 50, Claims: claims})
+	tw.inject(protocol.RegisterConsumer{Version: protocol.Version, Level: protocol.Level, Nonce: tw.w.rnd.ID(), Incarnation: tw.inc, Window: 50, Claims: claims})
 }
 
 // claimOf is a true claim of a delivery.

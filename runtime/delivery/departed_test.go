@@ -16,7 +16,7 @@ func TestWhatHasEndedDoesNotBind(t *testing.T) {
 	registers := func(boot string) func(*world) {
 		return func(w *world) {
 			w.step(WorkerMessage{w.last, protocol.RegisterConsumer{
-				Version: protocol.Version, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "p", BootNonce: boot}, Window: 1,
+				Version: protocol.Version, Level: protocol.Level, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "p", BootNonce: boot}, Window: 1,
 			}})
 		}
 	}

@@ -461,7 +461,7 @@ func (w *fuzzedController) register() {
 	conn := w.conn()
 	w.nonces++
 	m := protocol.RegisterConsumer{
-		Version: protocol.Version, Nonce: fmt.Sprint("n", w.nonces-s.below(2)), Window: 1 + s.below(12),
+		Version: protocol.Version, Level: protocol.Level, Nonce: fmt.Sprint("n", w.nonces-s.below(2)), Window: 1 + s.below(12),
 		Incarnation: protocol.Incarnation{PodUID: cmp.Or(w.pods[conn], "p0"), BootNonce: s.text("b0", "b1")},
 	}
 	if s.below(8) == 7 {

@@ -89,7 +89,7 @@ func TestALieAboutTheEpochStopsNobody(t *testing.T) {
 		a, liar := w.worker("a", nil), w.worker("liar", nil)
 		for range 3 {
 			liar.inject(protocol.RegisterConsumer{
-				Version: protocol.Version, Nonce: w.rnd.ID(), Incarnation: liar.inc, Window: 50, Epoch: lie, Queue: w.ctl.regression.queueName,
+				Version: protocol.Version, Level: protocol.Level, Nonce: w.rnd.ID(), Incarnation: liar.inc, Window: 50, Epoch: lie, Queue: w.ctl.regression.queueName,
 			})
 			a.disconnect()
 			a.connect()

@@ -151,7 +151,7 @@ var benchPayload = make([]byte, 100)
 func (b *benchController) bind(window int) {
 	b.step(WorkerConnected{Conn: 1, Worker: Worker{PodUID: "pod"}})
 	b.step(WorkerMessage{1, protocol.RegisterConsumer{
-		Version: protocol.Version, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "pod", BootNonce: "b"}, Window: window,
+		Version: protocol.Version, Level: protocol.Level, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "pod", BootNonce: "b"}, Window: window,
 	}})
 	b.step(WorkerMessage{1, protocol.Request{BindingRef: b.ref, RequestUpTo: int64(window)}})
 }

@@ -23,7 +23,7 @@ func withJobs(t *testing.T, n int, edit func(*ControllerConfig)) (*world, *testW
 
 func (tw *testWorker) register(nonce string) protocol.RegistrationAck {
 	tw.w.t.Helper()
-	tw.inject(protocol.RegisterConsumer{Version: protocol.Version, Nonce: nonce, Incarnation: tw.inc, Window: 50})
+	tw.inject(protocol.RegisterConsumer{Version: protocol.Version, Level: protocol.Level, Nonce: nonce, Incarnation: tw.inc, Window: 50})
 	for _, m := range slices.Backward(tw.received) {
 		if m, ok := m.(protocol.RegistrationAck); ok && m.Nonce == nonce {
 			return m
@@ -136,7 +136,7 @@ func TestRegistrationIsRefusedWithItsReason(t *testing.T) {
 	}{
 		{"B-095 version", func(m *protocol.RegisterConsumer) { m.Version = protocol.Version + 1 }, protocol.RefusedVersion},
 		{"B-095 no version", func(m *protocol.RegisterConsumer) { m.Version = 0 }, protocol.RefusedVersion},
-		{"a worker below the floor", func(m *protocol.RegisterConsumer) { m.Level = protocol.OutdatedLevel }, protocol.RefusedVersion},
+		{"a worker below the floor", func(m *protocol.RegisterConsumer) { m.Level = protocol.MinLevel - 1 }, protocol.RefusedVersion},
 		{"B-101 window above the maximum", func(m *protocol.RegisterConsumer) { m.Window = 10_001 }, protocol.RefusedInvalid},
 		{"B-101 window zero", func(m *protocol.RegisterConsumer) { m.Window = 0 }, protocol.RefusedInvalid},
 		{"B-200 blank nonce", func(m *protocol.RegisterConsumer) { m.Nonce = "" }, protocol.RefusedInvalid},
@@ -146,7 +146,7 @@ func TestRegistrationIsRefusedWithItsReason(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			w := newWorld(t, nil)
 			a := w.worker("a", nil)
-			m := protocol.RegisterConsumer{Version: protocol.Version, Nonce: "n", Incarnation: a.inc, Window: 50}
+			m := protocol.RegisterConsumer{Version: protocol.Version, Level: protocol.Level, Nonce: "n", Incarnation: a.inc, Window: 50}
 			tc.edit(&m)
 			a.inject(m)
 			w.equal("refused", a.lastRefusal().Code, tc.code)
@@ -239,7 +239,7 @@ func TestB204_FloodOfMalformedMessagesEndsTheStream(t *testing.T) {
 	other := b.ref()
 	conn := a.conn
 	for i := range 10_000 {
-		w.step(WorkerMessage{conn, protocol.RegisterConsumer{Version: protocol.Version, Nonce: fmt.Sprint("\x00", i), Incarnation: a.inc, Window: 1}})
+		w.step(WorkerMessage{conn, protocol.RegisterConsumer{Version: protocol.Version, Level: protocol.Level, Nonce: fmt.Sprint("\x00", i), Incarnation: a.inc, Window: 1}})
 	}
 	if len(w.closed) == 0 || w.closed[0] != (CloseWorker{conn, protocol.RefusedViolation}) {
 		t.Fatalf("closed %v", w.closed)
@@ -498,7 +498,7 @@ func TestI12_ForgottenPodsAreBounded(t *testing.T) {
 		pod := fmt.Sprint("pod-", i)
 		w.step(WorkerConnected{Conn: w.last, Worker: Worker{PodUID: pod}})
 		w.step(WorkerMessage{w.last, protocol.RegisterConsumer{
-			Version: protocol.Version, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: pod, BootNonce: "b"}, Window: 1,
+			Version: protocol.Version, Level: protocol.Level, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: pod, BootNonce: "b"}, Window: 1,
 		}})
 		w.step(WorkerGone{PodUID: pod, Reason: "deleted"})
 		w.step(WorkerDisconnected{w.last})

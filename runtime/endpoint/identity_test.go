@@ -60,7 +60,7 @@ func TestRegistrationOfAnotherPodIsRefused(t *testing.T) {
 	}
 	defer stream.Close()
 	if err := stream.Send(protocol.RegisterConsumer{
-		Version: protocol.Version, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "victim", BootNonce: "b"}, Window: 10,
+		Version: protocol.Version, Level: protocol.Level, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "victim", BootNonce: "b"}, Window: 10,
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestFloodOfMalformedFramesHurtsItsSenderOnly(t *testing.T) {
 	}
 	defer again.Close()
 	if err := again.Send(protocol.RegisterConsumer{
-		Version: protocol.Version, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "bad", BootNonce: "b"}, Window: 10,
+		Version: protocol.Version, Level: protocol.Level, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "bad", BootNonce: "b"}, Window: 10,
 	}); err != nil {
 		t.Fatal(err)
 	}

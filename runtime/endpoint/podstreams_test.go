@@ -29,7 +29,7 @@ func TestOnePodKeepsAFewStreams(t *testing.T) {
 	}
 	newest := streams[len(streams)-1]
 	if err := newest.Send(protocol.RegisterConsumer{
-		Version: protocol.Version, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "greedy", BootNonce: "boot"}, Window: 1,
+		Version: protocol.Version, Level: protocol.Level, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "greedy", BootNonce: "boot"}, Window: 1,
 	}); err != nil {
 		t.Fatal(err)
 	}

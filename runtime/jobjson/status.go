@@ -7,8 +7,7 @@ type Counts struct {
 	Runnable    int64 `json:"runnable"`
 	Running     int64 `json:"running"`
 	DeadLetters int64 `json:"deadLetters"`
-	// Retrying counts those of the unfinished jobs that have failed. It is 0 unless a producer of release
-	// 0.7.0 or later has answered.
+	// Retrying counts those of the unfinished jobs that have failed.
 	Retrying int64 `json:"retrying,omitempty"`
 }
 

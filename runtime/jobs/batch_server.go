@@ -134,7 +134,7 @@ func (s *Server) ListBatchJobs(ctx context.Context, r *pb.BatchJobsRequest) (*pb
 		return nil, err
 	}
 	page, err := service.BatchJobs(ctx, r.GetBatch(), queryOf(r.GetFilter()))
-	return pageOf(page, r.GetFilter()), err
+	return pageOf(page), err
 }
 
 // CancelBatch implements pb.BatchesServer.

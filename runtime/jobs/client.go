@@ -67,7 +67,6 @@ func (c Client) Close() {
 
 // List is ListJobs or ListBatchJobs.
 func (c Client) List(ctx context.Context, batch string, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
-	filter = withStatePrefix(filter)
 	if batch != "" {
 		return c.ListBatchJobs(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter})
 	}
@@ -76,12 +75,8 @@ func (c Client) List(ctx context.Context, batch string, filter *pb.JobFilter) (*
 
 // CancelMatching is CancelMatchingJobs or CancelBatch.
 func (c Client) CancelMatching(ctx context.Context, batch string, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
-	filter = withStatePrefix(filter)
-	switch {
-	case batch != "":
+	if batch != "" {
 		return c.CancelBatch(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter, Reason: reason})
-	case filter.GetIdPrefix() != "": // until 0.9, because producers of 0.7 demand prefix_filter
-		return c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{PrefixFilter: filter, Reason: reason})
 	}
 	return c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter, Reason: reason})
 }

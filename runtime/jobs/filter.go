@@ -3,8 +3,6 @@ package jobs
 import (
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobjson"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -20,17 +18,8 @@ func matchesMember(q endpoint.JobQuery, job endpoint.JobSummary) bool {
 	return job.InState(q.State) && q.Matches(job)
 }
 
-// statePrefix is sent until 0.9, because producers of 0.7 demand it before the state of a filter with a type or a time.
+// statePrefix is ignored until 0.10. Clients of 0.8 put it before the state of a filter with a type or a time.
 const statePrefix = "v2:"
-
-func withStatePrefix(filter *pb.JobFilter) *pb.JobFilter {
-	if filter.GetType() == "" && filter.GetSince() == nil {
-		return filter
-	}
-	filter = proto.CloneOf(filter)
-	filter.State = statePrefix + filter.GetState()
-	return filter
-}
 
 func queryOf(f *pb.JobFilter) endpoint.JobQuery {
 	q := endpoint.JobQuery{

@@ -103,7 +103,7 @@ func (s *Server) ListJobs(ctx context.Context, r *pb.ListJobsRequest) (*pb.ListJ
 		return nil, err
 	}
 	page, err := service.Jobs(ctx, queryOf(r.GetFilter()))
-	return pageOf(page, r.GetFilter()), err
+	return pageOf(page), err
 }
 
 // ListKeys implements pb.JobsServer.
@@ -298,8 +298,8 @@ func (s *Server) decide(ctx context.Context, rights Rights, decision Decision, r
 
 func cursorOf(after int64) int64 { return min(max(after, 0), protocol.MaxSequence) }
 
-func pageOf(page endpoint.JobPage, filter *pb.JobFilter) *pb.ListJobsResponse {
-	response := &pb.ListJobsResponse{Next: page.Next, IdPrefix: filter.GetIdPrefix(), Incomplete: page.Incomplete}
+func pageOf(page endpoint.JobPage) *pb.ListJobsResponse {
+	response := &pb.ListJobsResponse{Next: page.Next, Incomplete: page.Incomplete}
 	for _, job := range page.Jobs {
 		response.Jobs = append(response.Jobs, statusOf(job))
 	}

@@ -33,7 +33,7 @@ func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	capabilities, err := s.Producer.Capabilities(ctx)
 	names := capabilities.Names()
 	if capabilities == protocol.AllCapabilities {
-		names = append(names, canUnique, CanNameUnique, CanReplace, canReplaceByID, CanBatch, CanResume, CanFanOut, canRecordParent)
+		names = append(names, canUnique, canNameUnique, CanReplace, canReplaceByID, CanBatch, CanResume, CanFanOut, canRecordParent)
 	}
 	return names, err
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// canUnique is the capability of a producer that merges unique jobs. With CanNameUnique they can have names.
+// canUnique is the capability of a producer that merges unique jobs. With canNameUnique they can have names.
 const (
 	canUnique     = "unique"
-	CanNameUnique = "unique-names"
+	canNameUnique = "unique-names"
 )
 
 // SubmitUniqueJob implements pb.UniqueJobsServer.

@@ -138,10 +138,8 @@ const Version = 1
 const (
 	// Level is that of this build. Raise it in a release that adds something which older pods would ignore.
 	Level = 2
-	// MinLevel is the lowest that is supported: that of release 0.7, which sends no level.
-	MinLevel = 0
-	// OutdatedLevel stands for the releases before 0.7. They send no level either, so a reader has to recognise them.
-	OutdatedLevel = -1
+	// MinLevel is the lowest that is supported: that of release 0.8. Earlier releases send no level.
+	MinLevel = 1
 )
 
 // RegisterConsumer asks for a binding, or refreshes the one that the same incarnation holds (G-060, G-086).

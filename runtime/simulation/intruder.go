@@ -89,7 +89,7 @@ func (i *intruder) speak() {
 
 func (i *intruder) register() protocol.RegisterConsumer {
 	return protocol.RegisterConsumer{
-		Version: protocol.Version, Nonce: i.w.name("nonce"), Window: pick(i.w.rng, 1, 2, 10),
+		Version: protocol.Version, Level: protocol.Level, Nonce: i.w.name("nonce"), Window: pick(i.w.rng, 1, 2, 10),
 		Incarnation: protocol.Incarnation{PodUID: i.pod.uid, BootNonce: i.pod.name},
 	}
 }

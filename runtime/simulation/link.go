@@ -156,7 +156,7 @@ func (l *link) abandon() {
 	default:
 		s.w.count(LateRegistration)
 		last := protocol.RegisterConsumer{
-			Version: protocol.Version, Nonce: s.w.name("nonce"), Window: 1,
+			Version: protocol.Version, Level: protocol.Level, Nonce: s.w.name("nonce"), Window: 1,
 			Incarnation: protocol.Incarnation{PodUID: s.pod.uid, BootNonce: s.name},
 		}
 		s.w.plan(s.w.upTo(2*time.Second), func() { st.toProducer(last) })

@@ -18,7 +18,7 @@ const tasksEvery = 3
 
 var taskNames = []string{"book", "locate", "mail"}
 
-// drawRevisions returns the tables that workers announce. One is nil, as for a worker of 0.7.
+// drawRevisions returns the tables that workers announce. One is nil, as for a worker without an SDK.
 func drawRevisions(rng *rand.Rand) []*protocol.TaskTable {
 	draw := func() *protocol.TaskTable {
 		table := &protocol.TaskTable{}

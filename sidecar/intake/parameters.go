@@ -147,7 +147,7 @@ func deadLetterFilterOf(query url.Values) (filter jobs.DeadLetterFilter, explici
 		return filter, false, err
 	}
 	all := query.Get("all")
-	if all == "false" && filter.Type != "" { // clients send it until 0.9, for producers of 0.7
+	if all == "false" && filter.Type != "" { // clients of 0.8 send it
 		return filter, true, nil
 	}
 	if all != "" && all != "true" {

@@ -3,16 +3,11 @@ package intake_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	. "github.com/onsi/gomega"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/client"
@@ -53,9 +48,8 @@ func TestJobsAreSelectedByTypeAndTime(t *testing.T) {
 		g.Expect(a.root.ListJobs(ctx, workpulling.JobFilter{Type: filter.Type, Since: filter.Since, Batch: filter.Batch})).To(HaveLen(want), "%+v", filter)
 	}
 	g.Expect(a.root.Lookup(ctx, "|u|sent")).To(And(HaveField("Type", "mail"), HaveField("Worker", Not(BeEmpty())), HaveField("EndedAt", Not(BeZero()))))
-	// A producer demands neither "v2:" nor prefix_filter.
-	plain := &pb.CancelMatchingJobsRequest{Filter: &pb.JobFilter{State: "stored", Type: "mail", IdPrefix: "none"}}
-	g.Expect(a.grpc.CancelMatchingJobs(ctx, plain)).To(HaveField("Cancelled", BeZero()))
+	asIn08 := &pb.CancelMatchingJobsRequest{PrefixFilter: &pb.JobFilter{State: "v2:stored", Type: "mail", IdPrefix: "none"}}
+	g.Expect(a.grpc.CancelMatchingJobs(ctx, asIn08)).To(HaveField("Cancelled", BeZero()))
 	g.Expect(a.root.CancelJobs(ctx, workpulling.JobFilter{Batch: "u|may", Type: "mail"}, "")).To(HaveField("Cancelled", 1))
 	g.Expect(a.root.CancelJobs(ctx, workpulling.JobFilter{Type: "mail"}, "")).To(HaveField("Cancelled", 1))
 	g.Expect(a.flow.CancelJobs(ctx, client.JobFilter{Type: "card"}, "")).To(HaveField("Cancelled", 1))
@@ -95,7 +89,7 @@ func TestDeadLettersAreSelectedByType(t *testing.T) {
 	play(t, h, []step{
 		{"admin", "GET dead-letters/1", 200, `"type":"mail"`},
 		{"admin", "GET dead-letters?type=card", 200, "!mail"},
-		{"admin", "POST dead-letters/drop?type=mail&reason=other", 200, ""},
+		{"admin", "POST dead-letters/drop?type=mail&reason=other&all=false", 200, ""},
 		{"admin", "POST dead-letters/drop?type=&reason=broken", 400, ""},
 		{"admin", "POST dead-letters/drop?type=mail&all=true", 400, ""},
 		{"admin", "POST dead-letters/drop?all=false", 400, ""},
@@ -107,28 +101,4 @@ func TestDeadLettersAreSelectedByType(t *testing.T) {
 	g.Expect(flow.Drop(ctx, client.DeadLetterFilter{Type: "dev.workpulling.job", Reason: "broken"}, "")).To(Equal(1))
 	g.Expect(flow.Drop(ctx, client.DeadLetterFilter{Type: "card", Group: "broken"}, "")).To(Equal(1))
 	g.Expect(flow.Redrive(ctx, client.DeadLetterFilter{Type: "mail"}, "")).To(Equal(2))
-}
-
-// strictJobs checks the filter of a cancellation like a producer of 0.7.
-type strictJobs struct{ pb.UnimplementedJobsServer }
-
-func (strictJobs) CancelMatchingJobs(_ context.Context, r *pb.CancelMatchingJobsRequest) (*pb.CancelMatchingJobsResponse, error) {
-	if r.GetFilter() != nil || r.GetPrefixFilter().GetState() != "v2:stored" {
-		return nil, status.Errorf(codes.InvalidArgument, "the request is %v", r)
-	}
-	return &pb.CancelMatchingJobsResponse{}, nil
-}
-
-func TestClientsSendFiltersAsProducersOf07Demand(t *testing.T) {
-	g, ctx := NewWithT(t), t.Context()
-	_, root := serveGRPC(t, func(r grpc.ServiceRegistrar) { pb.RegisterJobsServer(r, strictJobs{}) })
-	g.Expect(root.CancelJobs(ctx, workpulling.JobFilter{State: workpulling.StateStored, Type: "mail", IDPrefix: "a"}, "")).Error().To(Succeed())
-
-	flow := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("all") != "false" {
-			w.WriteHeader(http.StatusBadRequest)
-		}
-		fmt.Fprint(w, "{}")
-	}))
-	g.Expect(flow.Drop(ctx, client.DeadLetterFilter{Type: "mail", Reason: "x"}, "")).Error().To(Succeed())
 }

@@ -53,7 +53,7 @@ func (i *intruder) register(ctx context.Context, token string, incarnation proto
 		return nil, err
 	}
 	defer stream.Close()
-	register := protocol.RegisterConsumer{Version: protocol.Version, Nonce: "intruder-nonce", Incarnation: incarnation, Window: 1}
+	register := protocol.RegisterConsumer{Version: protocol.Version, Level: protocol.Level, Nonce: "intruder-nonce", Incarnation: incarnation, Window: 1}
 	if err := stream.Send(register); err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ metadata:
     sidecar.istio.io/nativeSidecar: "true"
     traffic.sidecar.istio.io/excludeInboundPorts: "9443"
     workpulling.dev/flows: thumbnails
-    workpulling.dev/lease: Required
     workpulling.dev/runtime-revision: 5ffff44465
   labels:
     team: images

@@ -31,9 +31,6 @@ func (f Flow) HeldStep(s *protocolv1.FlowStats) Problem {
 	case held.LostState != "":
 		cause = "is held, because " + waits.HoldCause(held.LostMember, held.LostState, 0)
 		remedy = "submit that job again from an SDK, with the option replace; to go on without its result, " + remedy
-	case held.Open:
-		cause = "waits for a batch that is still open"
-		remedy = "repeat the submission or close the batch; or " + remedy
 	}
 	if others := s.GetHeldSteps() - 1; others > 0 {
 		cause += ", and " + Count(others, "other final step is", "other final steps are") + " held"

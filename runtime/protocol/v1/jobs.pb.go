@@ -1049,8 +1049,7 @@ func (x *JobOutput) GetSize() int64 {
 // JobFilter selects one page of jobs. An empty field matches every job.
 type JobFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// state is a state or a phase. Producers of 0.7 demand "v2:" before it, even if it is empty, in a
-	// filter with type or since. Later ones ignore that prefix.
+	// state is a state or a phase. A producer ignores the prefix "v2:", which clients of 0.8 send.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Key   string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	// after is the next of the previous page.
@@ -1195,7 +1194,7 @@ type ListJobsResponse struct {
 	Jobs  []*JobStatus           `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	// next is 0 on the last page. An empty page can have a successor.
 	Next int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
-	// id_prefix repeats that of the filter until 0.9, because clients of 0.7 check it.
+	// id_prefix is no longer used.
 	IdPrefix string `protobuf:"bytes,3,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	// incomplete is set if spec.results.maxBytes has removed results from the time that the list covers.
 	// Their jobs are missing, or lack their type, worker and times.
@@ -1719,7 +1718,7 @@ type CancelMatchingJobsRequest struct {
 	// filter must not be empty. The state stored matches every unfinished job.
 	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	Reason string     `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// prefix_filter takes the place of filter. Producers of 0.7 demand it for a filter with an id_prefix.
+	// prefix_filter takes the place of filter. Clients of 0.8 send it for a filter with an id_prefix.
 	PrefixFilter  *JobFilter `protobuf:"bytes,3,opt,name=prefix_filter,json=prefixFilter,proto3" json:"prefix_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

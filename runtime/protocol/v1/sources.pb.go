@@ -91,7 +91,7 @@ type SourceGrant struct {
 	// the messages that it has credit for, and so shares the backlog like any other submitter.
 	RoomWithCredit int64       `protobuf:"varint,7,opt,name=room_with_credit,json=roomWithCredit,proto3" json:"room_with_credit,omitempty"`
 	Jobs           *SourceJobs `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// app is true if the source's jobs belong to the flow's app. Producers of 0.7 never set it.
+	// app is true if the source's jobs belong to the flow's app.
 	App bool `protobuf:"varint,9,opt,name=app,proto3" json:"app,omitempty"`
 	// level is the producer's. Producers of 0.8 never set it.
 	Level         int32 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`

@@ -1414,7 +1414,7 @@ type RegisterConsumer struct {
 	Watermark string `protobuf:"bytes,9,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	// max_payload_bytes is the largest payload that the worker can receive; 0 means 8 MiB.
 	MaxPayloadBytes int32 `protobuf:"varint,10,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
-	// capabilities are sent until 0.9, for producers of 0.7. A worker with neither them nor a level is refused.
+	// capabilities is no longer used.
 	Capabilities []string `protobuf:"bytes,11,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	// level is that of the worker's runtime, as in FlowStats.
 	Level int32 `protobuf:"varint,12,opt,name=level,proto3" json:"level,omitempty"`
@@ -4145,7 +4145,7 @@ type FlowStats struct {
 	StallMessage string `protobuf:"bytes,49,opt,name=stall_message,json=stallMessage,proto3" json:"stall_message,omitempty"`
 	// queue_id is the id of the queue that the report is about.
 	QueueId string `protobuf:"bytes,50,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
-	// level grows with each release that adds something which older pods would ignore. 0 means 0.7.
+	// level grows with each release that adds something which older pods would ignore. Releases before 0.8 send none.
 	Level int32 `protobuf:"varint,114,opt,name=level,proto3" json:"level,omitempty"`
 	// capabilities is no longer used.
 	Capabilities []string `protobuf:"bytes,51,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
@@ -4891,7 +4891,7 @@ type HeldStep struct {
 	// batch is the id of the batch, and dead_letter that of a member.
 	Batch      string `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
 	DeadLetter string `protobuf:"bytes,2,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
-	// open says that the submitter has not closed the batch. Only a producer of release 0.7 sets it.
+	// open is no longer used.
 	Open bool `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
 	// lost_member is the id of a member that was cancelled or dropped, or whose outcome is unknown. lost_state says which.
 	LostMember string `protobuf:"bytes,4,opt,name=lost_member,json=lostMember,proto3" json:"lost_member,omitempty"`
@@ -6423,7 +6423,7 @@ type FlowStatsAck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// watermark is the one in the flow's status. It answers the first report of each session.
 	Watermark string `protobuf:"bytes,1,opt,name=watermark,proto3" json:"watermark,omitempty"`
-	// explains_workers is set until 0.9, because producers of 0.7 ignore worker_failures without it.
+	// explains_workers is no longer used.
 	ExplainsWorkers bool             `protobuf:"varint,25,opt,name=explains_workers,json=explainsWorkers,proto3" json:"explains_workers,omitempty"`
 	WorkerFailures  []*WorkerFailure `protobuf:"bytes,26,rep,name=worker_failures,json=workerFailures,proto3" json:"worker_failures,omitempty"`
 	unknownFields   protoimpl.UnknownFields

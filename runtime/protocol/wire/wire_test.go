@@ -464,29 +464,3 @@ func TestJobWithoutAFormIsLeftOut(t *testing.T) {
 		}
 	}
 }
-
-func TestTheLevelOfAWorker(t *testing.T) {
-	for name, tc := range map[string]struct {
-		level        int32
-		capabilities []string
-		want         int
-	}{
-		"before 0.7":                  {want: protocol.OutdatedLevel},
-		"0.7":                         {capabilities: []string{"cancel"}, want: protocol.MinLevel},
-		"later, without capabilities": {level: 2, want: 2},
-	} {
-		m, err := wire.DecodeFromWorker(&pb.WorkerFrame{Message: &pb.WorkerFrame_Register{Register: &pb.RegisterConsumer{
-			Nonce: "n", PodUid: "u", BootNonce: "b", Level: tc.level, Capabilities: tc.capabilities,
-		}}})
-		if got, _ := m.(protocol.RegisterConsumer); err != nil || got.Level != tc.want {
-			t.Errorf("%s: level %d, %v; want %d", name, got.Level, err, tc.want)
-		}
-	}
-}
-
-func TestAWorkerNamesTheCapabilitiesThatProducersOf07Read(t *testing.T) {
-	got := wire.EncodeFromWorker(protocol.RegisterConsumer{Level: protocol.Level})[0].GetRegister().GetCapabilities()
-	if diff := cmp.Diff([]string{"scheduling", "cancel", "results", "checkpoints"}, got); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
-	}
-}

@@ -9,9 +9,6 @@ import (
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// workerCapabilities are sent until 0.9, because producers of 0.7 use only the features that a worker names.
-var workerCapabilities = []string{"scheduling", "cancel", "results", "checkpoints"}
-
 // EncodeFromWorker returns the frames of one message, in order.
 func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 	switch m := message.(type) {
@@ -20,7 +17,7 @@ func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 			Version: int32(m.Version), Nonce: m.Nonce, PodUid: m.Incarnation.PodUID, BootNonce: m.Incarnation.BootNonce, Window: int32(m.Window),
 			Abandoned: encodeAbandoned(m.Abandoned),
 			Claims:    encodeClaims(m.Claims), Epoch: m.Epoch, Queue: m.Queue, Watermark: m.Watermark, MaxPayloadBytes: int32(m.MaxPayloadBytes),
-			Level: int32(m.Level), Capabilities: workerCapabilities, Tasks: m.Tasks.JSON(),
+			Level: int32(m.Level), Tasks: m.Tasks.JSON(),
 		}}}}
 	case protocol.Request:
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Request{Request: &pb.Request{
@@ -151,16 +148,12 @@ func decodeRegister(m *pb.RegisterConsumer) (protocol.FromWorker, error) {
 			return nil, err
 		}
 	}
-	level := int(m.GetLevel())
-	if level == 0 && len(m.GetCapabilities()) == 0 {
-		level = protocol.OutdatedLevel
-	}
 	return protocol.RegisterConsumer{
 		Version: int(m.GetVersion()), Nonce: m.GetNonce(), Window: int(m.GetWindow()),
 		Incarnation: protocol.Incarnation{PodUID: m.GetPodUid(), BootNonce: m.GetBootNonce()}, Claims: claims,
 		Abandoned: decodeAbandoned(m.GetAbandoned()),
 		Epoch:     m.GetEpoch(), Queue: m.GetQueue(), Watermark: m.GetWatermark(), MaxPayloadBytes: int(m.GetMaxPayloadBytes()),
-		Level: level, Tasks: tasks,
+		Level: int(m.GetLevel()), Tasks: tasks,
 	}, checkIDs("nonce", m.GetNonce(), "pod uid", m.GetPodUid(), "boot nonce", m.GetBootNonce())
 }
 

@@ -290,11 +290,10 @@ def read(request):
     return lambda task: list(task.results("b")) if request.param == "plain" else asyncio.run(collect(task))
 
 
-@pytest.mark.parametrize("size", [{"total": 6}, {}])
-def test_a_member_that_has_not_succeeded_yields_its_error(read, size):
+def test_a_member_that_has_not_succeeded_yields_its_error(read):
     others = [member(state) for state in ("dead-lettered", "dropped", "cancelled", "stored", "unknown")]
     first = {"items": [member(result="4")], "next": 1, "total": 2}  # the batch grows meanwhile
-    with intake(ok(first), (503, {}, ""), ok({"items": others} | size)) as server:
+    with intake(ok(first), (503, {}, ""), ok({"items": others, "total": 6})) as server:
         outcomes = read(square_at(server))
     assert outcomes[0] == 4
     assert list(map(type, outcomes[1:])) == [JobFailed, JobFailed, JobCancelled, NotFinished, ResultUnavailable]

@@ -53,29 +53,17 @@ def test_a_refusal_names_the_remedy(call, status, body, kind, text):
         list(getattr(Client("f", url=server.url), call)())
 
 
-def test_a_producer_of_0_7_is_told_from_an_unknown_job():
-    with intake((404, {}, ""), (404, {}, ""), (404, {}, '{"type": "not-found"}')) as server:
-        client = Client("f", url=server.url)
-        for call in (lambda: client.counts(type="send"), client.job("a").retry):
-            with pytest.raises(InvalidRequest, match="update the flow's producer"):
-                call()
-        with pytest.raises(NotFound):
-            client.job("a").retry()
-
-
 def test_retry_jobs_adds_up_the_pages_and_then_reports_foreign_jobs():
     def pages(forbidden):
         answers = {"retried": 2, "forbidden": forbidden, "next": 4}, {"retried": 1, "forbidden": 0}
         return [(200, {}, json.dumps(page)) for page in answers]
 
-    with intake(*pages(0), *pages(5), (404, {}, "")) as server:
+    with intake(*pages(0), *pages(5)) as server:
         client = Client("f", url=server.url)
         assert client.retry_jobs(state="retrying", type="a&b") == 3
         assert server.paths[-1] == "/v1/flows/f/retries?state=retrying&type=a%26b&after=4"
         with pytest.raises(AccessDenied, match="retried 3 of the jobs, but not 5 from schedules or other"):
             asyncio.run(AsyncClient("f", url=server.url).retry_jobs(state="failed"))
-        with pytest.raises(InvalidRequest, match="update the flow's producer"):
-            client.retry_jobs(state="failed")
 
 
 @pytest.mark.parametrize("filter", [{"type": print}, {"since": NOON.timestamp()}, {"since": "1h"}])

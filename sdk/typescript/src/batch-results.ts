@@ -15,7 +15,7 @@ export async function* batchItems(flow: Flow, batch: string, signal?: AbortSigna
     const path: string = `${batchPath(batch)}/results?after=${after}&limit=${PAGE_JOBS}`;
     const { items, next, total } = jsonOf(await flow.send({ method: "GET", path }, { signal })) as Page;
     count += items.length;
-    if (next === undefined && total !== undefined && total !== count) {
+    if (next === undefined && total !== count) {
       throw new ResultUnavailable(`batch ${batch} has ${total} members, but the flow listed ${count}; read it again`);
     }
     yield* items;

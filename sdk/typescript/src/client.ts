@@ -10,7 +10,6 @@ import {
   ConfigurationError,
   IdReused,
   InvalidRequest,
-  needingRelease,
   NotFinished,
   NotFound,
   Unavailable,
@@ -177,7 +176,7 @@ export class JobHandle<Result = unknown> {
    * It returns false if the job has succeeded, or was cancelled or dropped.
    */
   async retry(options: CallOptions = {}): Promise<boolean> {
-    return needingRelease("retrying a job", this.#change("POST", "/retry", signalOf("retry", options)));
+    return this.#change("POST", "/retry", signalOf("retry", options));
   }
 
   async #change(method: string, route: string, signal?: AbortSignal): Promise<boolean> {

@@ -154,16 +154,6 @@ export function errorOf(status: number, problem: unknown, jobId?: string): Workp
   return new kind(text || `the server answered ${status}`, { problem: name || undefined, jobId });
 }
 
-/** Awaits a request whose route a producer of release 0.7 lacks. Its 404 then names no problem. */
-export async function needingRelease<T>(operation: string, request: Promise<T>): Promise<T> {
-  try {
-    return await request;
-  } catch (error) {
-    if (!(error instanceof NotFound) || error.problem !== undefined) throw error;
-    throw new InvalidRequest(`${operation} needs a producer of 0.8 or later; update the flow's producer`);
-  }
-}
-
 /** Returns a thrown value as an Error. JavaScript can throw anything, even undefined. */
 export function asError(thrown: unknown): Error {
   return isError(thrown) ? thrown : new Error(typeof thrown === "string" ? thrown : inspect(thrown));

@@ -1,7 +1,7 @@
 // Counts, lists and retries the jobs of a flow.
 
 import { inspect } from "node:util";
-import { AccessDenied, needingRelease, Unavailable } from "./errors.js";
+import { AccessDenied, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
 import { PAGE_JOBS } from "./map.js";
 import { type JobStatus, statusOf } from "./status.js";
@@ -42,7 +42,7 @@ interface RetriedPage {
 export async function countJobs(flow: Flow, type?: string, signal?: AbortSignal): Promise<JobCounts> {
   if (type !== undefined) {
     const path = `counts?type=${encodeURIComponent(type)}`;
-    return (await needingRelease("counting a task's jobs", browse(flow, path, signal))) as JobCounts;
+    return (await browse(flow, path, signal)) as JobCounts;
   }
   const { counts, state } = (await browse(flow, "status", signal)) as { counts?: JobCounts; state: string };
   if (!counts) throw new Unavailable(`flow ${flow.name} has no counts in the state ${state}; try again later`);
@@ -67,8 +67,7 @@ export async function retryJobs(flow: Flow, filter: RetryFilter): Promise<number
   let forbidden = 0;
   for (let after: number | undefined = 0; after !== undefined;) {
     query.set("after", String(after));
-    const answer = browse(flow, `retries?${query.toString()}`, filter.signal, "POST");
-    const page = (await needingRelease("retrying jobs", answer)) as RetriedPage;
+    const page = (await browse(flow, `retries?${query.toString()}`, filter.signal, "POST")) as RetriedPage;
     retried += page.retried;
     forbidden += page.forbidden;
     after = page.next;

@@ -60,8 +60,8 @@ export interface Page {
   items: (Record<"id" | "state", string> &
     Partial<Record<"reason" | "error" | "result" | "resultBase64" | "contentType", string>>)[];
   next?: number;
-  /** The batch's size, which a producer of release 0.7 leaves out. */
-  total?: number;
+  /** The batch's size. */
+  total: number;
 }
 
 export const PAGE_JOBS = 1000;

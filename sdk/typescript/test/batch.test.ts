@@ -159,11 +159,9 @@ async function read(task: Task<number, number>, batch = "b") {
 
 test("a member that has not succeeded yields its error", async (t) => {
   const items = ["dead-lettered", "dropped", "cancelled", "stored", "unknown"].map((state) => member({ state }));
-  for (const total of [6, undefined]) {
-    const { url } = await intake(t, [firstPage, [503], ok({ items, total })]); // the batch grows meanwhile
-    const want = [4, "JobFailed", "JobFailed", "JobCancelled", "NotFinished", "ResultUnavailable"];
-    assert.deepEqual(await read(album(url).square), want);
-  }
+  const { url } = await intake(t, [firstPage, [503], ok({ items, total: 6 })]); // the batch grows meanwhile
+  const want = [4, "JobFailed", "JobFailed", "JobCancelled", "NotFinished", "ResultUnavailable"];
+  assert.deepEqual(await read(album(url).square), want);
 });
 
 test("results throw unless they are complete", async (t) => {

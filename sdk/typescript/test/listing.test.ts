@@ -43,21 +43,12 @@ test("a refusal names the remedy", async (t) => {
   }
 });
 
-test("a producer of 0.7 is told from an unknown job", async (t) => {
-  const { url } = await intake(t, [[404], [404], [404, {}, '{"type": "not-found"}']]);
-  const client = new Client("f", { url });
-  const old = { name: "InvalidRequest", message: /update the flow's producer/ };
-  await assert.rejects(client.counts({ type: "send" }), old);
-  await assert.rejects(client.job("a").retry(), old);
-  await assert.rejects(client.job("a").retry(), { name: "NotFound" });
-});
-
 test("retryJobs adds up the pages, and then reports foreign jobs", async (t) => {
   const pages = (forbidden: number): Answer[] => [
     [200, {}, JSON.stringify({ retried: 2, forbidden, next: 4 })],
     [200, {}, JSON.stringify({ retried: 1, forbidden: 0 })],
   ];
-  const { url, requests } = await intake(t, [...pages(0), ...pages(5), [404]]);
+  const { url, requests } = await intake(t, [...pages(0), ...pages(5)]);
   const client = new Client("f", { url });
   assert.equal(await client.retryJobs({ state: "retrying", type: "a&b" }), 3);
   assert.equal(requests[1]?.path, "/v1/flows/f/retries?state=retrying&type=a%26b&after=4");
@@ -65,7 +56,6 @@ test("retryJobs adds up the pages, and then reports foreign jobs", async (t) => 
     name: "AccessDenied",
     message: /retried 3 of the jobs, but not 5 from schedules or other accounts/,
   });
-  await assert.rejects(client.retryJobs({ state: "failed" }), { message: /update the flow's producer/ });
 });
 
 test("a filter that would select other jobs throws", async (t) => {

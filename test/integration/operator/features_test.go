@@ -35,9 +35,9 @@ var _ = Describe("Keys, limits, results and a callback", func() {
 			HaveField("ResultRetentionSec", int64(86400)), HaveField("ResultsMaxBytes", int64(1<<30)), HaveField("IDsFollowResults", true),
 			HaveField("CallbackURL", "http://shop.test/"), HaveField("WakeAheadSec", int64(90))))
 
-		By("reporting a producer before 0.7")
+		By("reporting a producer before 0.8")
 		p.set(func(s *protocolv1.FlowStats) { s.Level = 0 })
-		Eventually(readyMessage(ctx, namespace)).Should(And(HavePrefix("ProducerOutdated: "), ContainSubstring("before 0.7")))
+		Eventually(readyMessage(ctx, namespace)).Should(And(HavePrefix("ProducerOutdated: "), ContainSubstring("before 0.8")))
 		Eventually(flowCondition(ctx, namespace, flowName, v1alpha1.ConditionStalled)).Should(Equal("True/ProducerOutdated"))
 		Expect(getFlow(ctx, namespace, flowName).Status.Jobs).To(BeNil())
 

@@ -67,9 +67,6 @@ var _ = Describe("The Leases of workers", func() {
 		namespace, _ := readyPool(ctx, 1)
 		Eventually(accountsOf(ctx, namespace)).Should(Equal([]string{"default"}))
 		before := uids(workers(ctx, namespace, poolName))
-		for _, w := range workers(ctx, namespace, poolName) {
-			Expect(w.Annotations).To(HaveKeyWithValue(v1alpha1.AnnotationLease, v1alpha1.LeaseRequired))
-		}
 		Expect(env.Client.Create(ctx, &corev1.ServiceAccount{ObjectMeta: named(namespace, "packer")})).To(Succeed())
 		edit(ctx, namespace, poolName, func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.ServiceAccountName = "packer" })
 		Eventually(accountsOf(ctx, namespace)).Should(ContainElement("packer"))

@@ -27,7 +27,7 @@ class BatchReader:
             self._after = page.next
             return page.items
         self.has_more = False
-        if page.total is not None and page.total != self._count:
+        if page.total != self._count:
             raise ResultUnavailable(
                 f"batch {self._batch} has {page.total} members, but the flow listed {self._count}; read it again"
             )

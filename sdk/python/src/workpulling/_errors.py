@@ -1,9 +1,7 @@
 """The exceptions that end a job in a worker, and the errors of a client."""
 
-import contextlib
 import math
 import re
-from collections.abc import Iterator
 
 
 class Reject(Exception):
@@ -133,14 +131,3 @@ def error_of(status: int, problem: object, job_id: str | None) -> WorkpullingErr
     fallback = Unavailable if status in RETRIED_STATUSES else InvalidRequest
     kind = _BY_PROBLEM.get(name) or _BY_STATUS.get(status, fallback)
     return kind(text or f"the server answered {status}", problem=name or None, job_id=job_id)
-
-
-@contextlib.contextmanager
-def needing_release(operation: str) -> Iterator[None]:
-    """Surrounds a request whose route a producer of release 0.7 lacks. Its 404 then names no problem."""
-    try:
-        yield
-    except NotFound as error:
-        if error.problem is not None:
-            raise
-        raise InvalidRequest(f"{operation} needs a producer of 0.8 or later; update the flow's producer") from None

@@ -6,7 +6,7 @@ from typing import Literal, TypedDict
 from urllib.parse import urlencode
 
 from ._connection import Steps
-from ._errors import AccessDenied, Unavailable, needing_release
+from ._errors import AccessDenied, Unavailable
 from ._http import Request, Response
 from ._operations import PAGE_JOBS, Flow, JobStatus, Phase, State, checked_text
 
@@ -71,8 +71,7 @@ def count_jobs(flow: Flow, type: str | None) -> Steps[JobCounts]:
         if (counts := status.get("counts")) is None:
             raise Unavailable(f"flow {flow.name} has no counts in the state {status['state']}; try again later")
     else:
-        with needing_release("counting a task's jobs"):
-            counts = (yield from _browse(flow, "counts?" + urlencode({"type": checked_text("type", type)}))).json()
+        counts = (yield from _browse(flow, "counts?" + urlencode({"type": checked_text("type", type)}))).json()
     return JobCounts(*(counts[name] for name in ("scheduled", "blocked", "runnable", "running", "deadLetters")))
 
 
@@ -86,8 +85,7 @@ def retry_jobs(flow: Flow, query: dict[str, str]) -> Steps[int]:
     retried = forbidden = 0
     after: int | None = 0
     while after is not None:
-        with needing_release("retrying jobs"):
-            page = (yield from _browse(flow, "retries?" + urlencode(query | {"after": after}), "POST")).json()
+        page = (yield from _browse(flow, "retries?" + urlencode(query | {"after": after}), "POST")).json()
         retried += page["retried"]
         forbidden += page["forbidden"]
         after = page.get("next")

@@ -25,7 +25,6 @@ from ._errors import (
     Unavailable,
     WorkpullingError,
     error_of,
-    needing_release,
 )
 from ._http import NotConnected, Request, Response, SilentConnection
 from ._job import calling_job, log
@@ -167,8 +166,8 @@ class ResultPage(NamedTuple):
     items: list[dict[str, Any]]
     next: int | None
     """The last position, if more follow."""
-    total: int | None
-    """The batch's size, which a producer of release 0.7 leaves out."""
+    total: int
+    """The batch's size."""
 
 
 def outcome_of(item: dict[str, Any]) -> _codec.Result | WorkpullingError:
@@ -285,7 +284,7 @@ class Flow:
 
     def batch_page(self, name: str, after: int, limit: int = PAGE_JOBS) -> Steps[ResultPage]:
         page = (yield from self.send(Request("GET", f"{_batch_path(name)}/results?after={after}&limit={limit}"))).json()
-        return ResultPage(page["items"], page.get("next"), page.get("total"))
+        return ResultPage(page["items"], page.get("next"), page.get("total", 0))
 
     def _poll(self, id: str, route: str, wait: _Wait, limit: float = _POLL_SECONDS) -> Steps[Response]:
         """Waits for a job's end until the deadline, but for one long poll at most."""
@@ -391,8 +390,7 @@ class Flow:
         return self._change(id, Request("DELETE", job_path(id)), from_outbox)
 
     def retry(self, id: str, from_outbox: bool = False) -> Steps[bool]:
-        with needing_release("retrying a job"):
-            return (yield from self._change(id, Request("POST", f"{job_path(id)}/retry"), from_outbox))
+        return (yield from self._change(id, Request("POST", f"{job_path(id)}/retry"), from_outbox))
 
     def _change(self, id: str, request: Request, from_outbox: bool) -> Steps[bool]:
         """Returns False if the job had finished."""
