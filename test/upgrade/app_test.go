@@ -54,10 +54,9 @@ var _ = It("An app of the release runs each job once through the upgrade steps",
 	Expect(os.WriteFile(filepath.Join(before.Dir, "web.yaml"), fmt.Appendf(nil, webApp, releasedImage, url), 0o600)).To(Succeed())
 	step("starting the app of the release", before, `
 		workpulling outbox shop --sql | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"
-		sed -i 's|^\( *\)command: .*|&\n\1envFrom: [{secretRef: {name: shop-env}}]|' flow.yaml
 		kubectl apply -f web.yaml -f flow.yaml
 		workpulling outbox shop | kubectl apply -f -
-		kubectl wait workerpool/shop --for=condition=Ready --timeout=3m
+		kubectl wait workerpool,jobsource --all --for=condition=Ready --timeout=3m
 		workpulling connect shop --deployment web | sh
 		kubectl scale deployment/web --replicas=1`)
 
@@ -65,15 +64,12 @@ var _ = It("An app of the release runs each job once through the upgrade steps",
 	step("updating the producer", after, `
 		kubectl rollout restart statefulset/shop-producer
 		kubectl rollout status statefulset/shop-producer --timeout=3m`)
-	step("moving the table under the released source", after, `workpulling outbox shop --sql | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`)
+	step("updating the table under the released source", after, `workpulling outbox shop --sql | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`)
 	step("updating the source", after, `
 		source=$(kubectl get deployment -o name | grep source)
 		kubectl rollout restart "$source"
 		kubectl rollout status "$source" --timeout=3m`)
-	Eventually(ctx, count).WithArguments("workpulling_outbox.flows").Should(Equal(1))
-	step("joining the app", after, `workpulling connect shop --deployment web | sh`)
 	step("updating the workers and the web app", after, `
-		sed -i 's|^\( *\)automountServiceAccountToken: .*|&\n\1serviceAccountName: shop-workpulling-pool|' flow.yaml
 		kubectl apply -f flow.yaml
 		workpulling rollout status shop
 		kubectl set image deployment/web app=`+currentImage+`
