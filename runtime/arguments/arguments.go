@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"encoding/json/jsontext"
 	"fmt"
+	"slices"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -18,6 +20,8 @@ const (
 	MaxTextBytes = 1 << 10
 	// maxExcerpt is in characters.
 	maxExcerpt = 100
+	// maxDepth is how many levels of JSON within JSON strings are decoded. Each costs a pass over the data.
+	maxDepth = 8
 )
 
 // lenient accepts what other languages' encoders write, such as half of a surrogate pair.
@@ -25,8 +29,9 @@ var lenient = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.Al
 
 // Matcher finds one text. It is not safe for concurrent use.
 type Matcher struct {
-	text   []byte
-	folded []byte
+	text []byte
+	// folded and decoded are buffers, each of about the size of the largest data so far.
+	folded, decoded []byte
 }
 
 // NewMatcher returns an error that wraps protocol.ErrInvalid for a text that cannot be searched for.
@@ -42,21 +47,61 @@ func NewMatcher(text string) (*Matcher, error) {
 // Matches reports whether data contains the text in any letter case, as it stands or within a JSON string.
 // Such a string can hold JSON again, as a Celery message or a forwarded webhook does.
 func (m *Matcher) Matches(data []byte) bool {
-	if bytes.Contains(m.fold(data), m.text) {
+	if m.contains(data) {
 		return true
 	}
 	if !hasEscapes(data) {
 		return false
 	}
-	for decoder := jsontext.NewDecoder(bytes.NewBuffer(data), lenient...); ; {
-		token, err := decoder.ReadToken()
-		if err != nil { // the end, or data that is not JSON
-			return false
+	m.decoded = append(m.decoded[:0], data...)
+	if !utf8.Valid(data) { // or decoding could make a string longer
+		m.decoded = bytes.ToValidUTF8(m.decoded, []byte(" "))
+	}
+	return m.matchesStrings(m.decoded, maxDepth)
+}
+
+func (m *Matcher) contains(data []byte) bool { return bytes.Contains(m.fold(data), m.text) }
+
+// matchesStrings searches the JSON strings in data that have escapes. It overwrites each with its
+// decoded form, so that nested strings need no memory of their own.
+func (m *Matcher) matchesStrings(data []byte, depth int) bool {
+	if depth == 0 || !startsAsJSON(data) {
+		return false
+	}
+	for quoted, rest := nextString(data); quoted != nil; quoted, rest = nextString(rest) {
+		if !hasEscapes(quoted) {
+			continue
 		}
-		if token.Kind() == '"' && m.Matches([]byte(token.String())) {
+		m.folded, _ = jsontext.AppendUnquote(slices.Grow(m.folded[:0], len(quoted)), quoted) // an error leaves what is readable
+		text := quoted[:copy(quoted, m.folded)]
+		if m.contains(text) || m.matchesStrings(text, depth-1) {
 			return true
 		}
 	}
+	return false
+}
+
+// startsAsJSON reports whether data begins with a JSON value that can hold a string.
+func startsAsJSON(data []byte) bool {
+	data = bytes.TrimSpace(data)
+	return len(data) > 0 && strings.IndexByte(`{["`, data[0]) >= 0
+}
+
+// nextString returns the first JSON string in data, with its quotes, and what follows it. quoted is nil if there is none.
+func nextString(data []byte) (quoted, rest []byte) {
+	start := bytes.IndexByte(data, '"')
+	if start < 0 {
+		return nil, nil
+	}
+	for i := start + 1; i < len(data); i++ {
+		switch data[i] {
+		case '\\':
+			i++
+		case '"':
+			return data[start : i+1], data[i+1:]
+		}
+	}
+	return nil, nil
 }
 
 func hasEscapes(data []byte) bool { return bytes.IndexByte(data, '\\') >= 0 }
@@ -79,7 +124,9 @@ func (m *Matcher) fold(data []byte) []byte {
 // without x/text/cases, whose tables would take the sidecar's image past its limit.
 func (m *Matcher) foldUnicode(data []byte) []byte {
 	m.folded = m.folded[:0]
-	for _, r := range string(norm.NFC.Bytes(data)) {
+	for rest := norm.NFC.Bytes(data); len(rest) > 0; { // a range over a string would copy the data
+		r, size := utf8.DecodeRune(rest)
+		rest = rest[size:]
 		switch {
 		case 'A' <= r && r <= 'Z':
 			r += 'a' - 'A'

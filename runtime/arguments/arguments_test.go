@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -45,12 +46,41 @@ func TestMatches(t *testing.T) {
 		{"a final sigma", "ΟΔΟΣ", "οδος", true},
 		{"a combining accent", "é", "cafe\u0301", true},
 		{"text in binary data", "ana", "\xff\x00ANA", true},
+		{"after bytes that are no UTF-8", "é", "[\"\xff\xff\xff\xff\\u00e9\"]", true},
+		{"an escape outside JSON", "é", `say "\u00e9"`, false},
 		{"no pattern", "a.*", "ana", false},
 		{"no wildcard", "a%a", "ana", false},
 		{"two strings are not joined", "ab", `["\u0061","b"]`, false},
 	} {
 		if got := matches(t, c.text, c.data); got != c.want {
 			t.Errorf("%s: %q in %q is %v", c.name, c.text, c.data, got)
+		}
+	}
+}
+
+// nested returns text within so many JSON strings. Unlike backslashes, these escapes do not double at each level.
+func nested(text string, levels int) string {
+	escaper := strings.NewReplacer(`\`, `\u005c`, `"`, `\u0022`)
+	for range levels {
+		text = `"` + escaper.Replace(text) + `"`
+	}
+	return text
+}
+
+func TestNestedStringsNeedNoMemoryOfTheirOwn(t *testing.T) {
+	for _, levels := range []int{2, 7, 260} {
+		data := []byte(nested(`"`+strings.Repeat("x", 100_000)+`Zo\u00eb"`, levels))
+		original := string(data)
+		m, _ := arguments.NewMatcher("zoë")
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		found := m.Matches(data)
+		runtime.ReadMemStats(&after)
+		if allocated := int(after.TotalAlloc - before.TotalAlloc); allocated > 3*len(data) {
+			t.Errorf("%d bytes in %d levels took %d bytes", len(data), levels, allocated)
+		}
+		if want := levels < 8; found != want || string(data) != original {
+			t.Errorf("in %d levels, found is %v, and the data are unchanged: %v", levels, found, string(data) == original)
 		}
 	}
 }
@@ -95,8 +125,8 @@ func FuzzMatches(f *testing.F) {
 			fmt.Fprintf(&escaped, `\u%04x`, unit)
 		}
 		data := `{"to":"` + escaped.String() + `"}`
-		nested, _ := json.Marshal([]string{other, data})
-		for _, data := range []string{text, data, string(nested)} {
+		inList, _ := json.Marshal([]string{other, data})
+		for _, data := range []string{text, data, string(inList)} {
 			if !matches(t, text, data) {
 				t.Errorf("%q is not found in %q", text, data)
 			}
