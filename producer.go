@@ -56,6 +56,9 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the queue of flow %q: %w", options.Flow, err)
 	}
+	if err := queue.CheckImplementation(opened); err != nil {
+		return nil, errors.Join(fmt.Errorf("workpulling: %w", err), opened.Close())
+	}
 	p.queue = opened
 	if err := p.listen(); err != nil {
 		return nil, errors.Join(err, opened.Close())

@@ -13,7 +13,7 @@ import (
 )
 
 // Queue opens the store of a flow, in which settled IDs are remembered for window at least. Memory, Local and PostgreSQL make one; any
-// other has to pass the suite of package runtime/queue/queuetest, and has job features only if it is a queue.FeatureQueue.
+// other has to pass the suite of package runtime/queue/queuetest, and has job features only if it embeds one of those as a queue.FeatureQueue.
 type Queue func(ctx context.Context, flow string, window time.Duration) (queue.WorkQueue, error)
 
 // Memory keeps jobs until the process ends: "stored" survives a worker, and nothing else.

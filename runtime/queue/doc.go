@@ -1,5 +1,5 @@
 // Package queue defines the WorkQueue contract: what the work-pulling controller needs from a durable store.
-// WorkQueue is enough for plain jobs, and FeatureQueue adds all job features.
+// WorkQueue is enough for plain jobs, and is what a queue of one's own implements. The built-in queues are FeatureQueues, with all job features.
 // This package is plumbing; most programs need only the packages workpulling and client.
 //
 // Back-ends live in sub-packages (memory, local, postgres); queuetest is the suite that each passes.

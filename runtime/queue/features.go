@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// FeatureQueue is a WorkQueue with all job features. A producer refuses those features on any other
-// queue, so a wrapper must embed this interface to keep them.
+// FeatureQueue is one of Workpulling's own queues, which have all job features, or a wrapper that embeds one.
+// Any release can add methods, and parts of a write, so any other queue implements only WorkQueue.
 //
 // Besides having these methods, it honours every part of a Batch and a StoreRequest, and reports
 // types, schedules and State.DeadKeys. Drop removes the job's history in the same commit, and none is
@@ -16,6 +16,7 @@ import (
 // find it, and its id counts as new. It goes with its result, or when its id is stored again.
 type FeatureQueue interface {
 	WorkQueue
+	builtIn()
 
 	// SetDeduplicationWindow takes effect with the next Compact, also for tombstones that are already there. 0 and below mean
 	// that Compact forgets every settled and accepted id at once.

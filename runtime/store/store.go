@@ -17,6 +17,8 @@ var errPlain = fmt.Errorf("%w: the flow's queue keeps only plain jobs", errors.E
 // Adapter has the methods of a queue.FeatureQueue, whatever its back-end has. A method that the
 // back-end lacks returns an errors.ErrUnsupported, or the zero value if it has no error result.
 type Adapter struct {
+	queue.BuiltIn
+
 	backend     func() (queue.WorkQueue, error)
 	hasFeatures bool
 	timeout     atomic.Int64 // time.Duration

@@ -88,6 +88,8 @@ type Options struct {
 
 // Queue is the durable back-end on one volume. See queue.WorkQueue for its methods.
 type Queue struct {
+	queue.BuiltIn
+
 	db     *bolt.DB
 	space  *space
 	lock   *dirLock

@@ -36,6 +36,8 @@ type Options struct {
 
 // Queue is the volatile back-end. See queue.WorkQueue for its methods.
 type Queue struct {
+	queue.BuiltIn
+
 	clock  func() time.Time
 	window atomic.Int64
 

@@ -187,6 +187,8 @@ func TestFlow(t *testing.T) {
 
 // pair is two handles of one flow, as two processes have them; each call goes to the other of the two than the call before.
 type pair struct {
+	queue.BuiltIn
+
 	queues [2]*postgres.Queue
 	turn   atomic.Int64
 }

@@ -82,6 +82,8 @@ type Options struct {
 
 // Queue is the durable back-end on a shared database. See queue.WorkQueue for its methods.
 type Queue struct {
+	queue.BuiltIn
+
 	pool     *pgxpool.Pool
 	sql      *statements
 	flow     int32 // the key of the flow's rows

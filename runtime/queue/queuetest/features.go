@@ -34,6 +34,7 @@ func (f *fixture) hasFeatures() bool {
 func (f *fixture) features() queue.FeatureQueue {
 	q, ok := f.q.(queue.FeatureQueue)
 	if !ok {
+		f.fails("checking the implementation", queue.CheckImplementation(f.q), nil)
 		f.t.Skip("this back-end is no queue.FeatureQueue")
 	}
 	return q
