@@ -145,6 +145,7 @@ type ResultOptions struct {
 	Retention time.Duration
 	// MaxBytes bounds all results together (128 MiB), each with 512 bytes of overhead. Without a
 	// DeduplicationWindow, the logs and inputs of successes count too. The oldest are removed first.
+	// Their IDs stay until the IDs alone exceed it, at 512 bytes each.
 	MaxBytes int64
 	// MaxResultBytes bounds one result (1 MiB; at most 8 MiB).
 	MaxResultBytes int

@@ -289,8 +289,8 @@ const (
 	// ReasonVolumeNearlyFull: the volume has less free space than the largest job
 	// and its result need. The message says what fills it.
 	ReasonVolumeNearlyFull = "VolumeNearlyFull"
-	// ReasonResultsEvicted: spec.results.maxBytes has removed results within their
-	// retention, or may soon remove those that a final step needs. Raise it.
+	// ReasonResultsEvicted: spec.results.maxBytes has removed results or ids within their
+	// retention, or may soon remove results that a final step needs. Raise it.
 	ReasonResultsEvicted = "ResultsEvicted"
 	// ReasonLogsDropped: within the last minute, a log or input exceeded the flow's
 	// allowance or the producer's memory. Jobs are not affected. Log less.

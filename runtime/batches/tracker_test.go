@@ -202,7 +202,7 @@ func (f *flow) trimResults() {
 	results, _, err := f.q.ListResults(f.t.Context(), queue.ResultInfo{}, 1<<20)
 	f.must(err)
 	for _, r := range results {
-		f.must(f.q.RemoveResults(f.t.Context(), f.epoch, []queue.JobRef{r.JobRef}, math.MaxInt64))
+		f.must(f.q.Evict(f.t.Context(), f.epoch, []queue.JobRef{r.JobRef}, queue.Eviction{Result: true, ForgetAfter: math.MaxInt64}))
 	}
 }
 

@@ -21,6 +21,8 @@ type resultKeeper struct {
 	trim         chan struct{} // holds a token when a trim is due before its time
 	evictedTotal atomic.Uint64 // since the process started
 	spared       sparedResults // belongs to run
+	// strippedTo is the newest spared result whose job has lost its history. It belongs to run.
+	strippedTo queue.ResultInfo
 
 	mu      sync.Mutex // guards all below
 	bounds  queue.ResultBounds
@@ -144,9 +146,9 @@ func (k *resultKeeper) readMany(ctx context.Context, ids []string, maxBytes int6
 	return k.withoutExpired(ctx, results...)
 }
 
-// evictedSince reports whether a job has lost its result that ended at that time or later, and within the retention.
+// evictedSince reports whether a job may have left the lists early that ended at that time or later, and within the retention.
 func (k *resultKeeper) evictedSince(ctx context.Context, since time.Time) (bool, error) {
-	newest, err := k.queue.window.evictedTo(ctx)
+	newest, err := k.queue.window.unlistedTo(ctx)
 	bounds, _ := k.get()
 	return !newest.Before(since) && k.clock.Since(newest) < bounds.MaxAge, queueError("reading the record of evictions", err)
 }

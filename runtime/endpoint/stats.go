@@ -70,6 +70,8 @@ type ProducerStats struct {
 	EvictedResults int64
 	// EvictedResultsTotal counts all such results since the process started.
 	EvictedResultsTotal uint64
+	// ShortenedWindow is the deduplication window in effect while the ids alone exceed MaxBytes, and otherwise 0.
+	ShortenedWindow time.Duration
 	// ResultsAtRisk is the id of a batch whose final step needs its results, while the results are near MaxBytes.
 	ResultsAtRisk string
 	// Failures counts terminal failures by stage since the process started.
@@ -105,6 +107,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	_, stats.Results = p.results.get()
 	stats.EvictedResults = p.results.recentlyEvicted()
 	stats.EvictedResultsTotal = p.results.evictedTotal.Load()
+	stats.ShortenedWindow = p.queue.window.shortened()
 	if p.results.nearlyFull() {
 		stats.ResultsAtRisk, _ = p.queue.batches.OldestLink()
 	}

@@ -126,19 +126,40 @@ func (k *resultKeeper) list(ctx context.Context, after queue.ResultInfo, limit i
 	return page, totals.Bytes, nil
 }
 
-// spare takes out of due the results that a final step needs.
+// spare takes out of due the results that a final step needs. Their logs and inputs still go.
 func (k *resultKeeper) spare(ctx context.Context, due []queue.ResultInfo, bounds queue.ResultBounds) ([]queue.ResultInfo, error) {
 	if bounds.MaxAge <= 0 {
 		return due, nil
 	}
 	needed, err := k.queue.batches.Needed(ctx, mapped(due, func(r queue.ResultInfo) string { return r.MessageID }))
-	return slices.DeleteFunc(due, func(r queue.ResultInfo) bool {
+	if err != nil {
+		return nil, err
+	}
+	var unneeded, withHistory []queue.ResultInfo
+	for _, r := range due {
 		batch, isNeeded := needed[r.MessageID]
-		if isNeeded {
-			k.spared.batches[batch] = true
+		if !isNeeded {
+			unneeded = append(unneeded, r)
+			continue
 		}
-		return isNeeded
-	}), err
+		k.spared.batches[batch] = true
+		if r.Compare(k.strippedTo) > 0 {
+			withHistory = append(withHistory, r)
+		}
+	}
+	if len(withHistory) == 0 || !k.queue.window.eviction().History {
+		return unneeded, nil
+	}
+	if err := k.evict(ctx, withHistory, queue.Eviction{History: true}); err != nil {
+		return nil, err
+	}
+	k.strippedTo = withHistory[len(withHistory)-1]
+	return unneeded, nil
+}
+
+func (k *resultKeeper) evict(ctx context.Context, results []queue.ResultInfo, eviction queue.Eviction) error {
+	refs := mapped(results, func(r queue.ResultInfo) queue.JobRef { return r.JobRef })
+	return k.queue.Evict(ctx, k.queue.currentEpoch(), refs, eviction)
 }
 
 // remove removes results, and counts those that are early as evicted.
@@ -146,12 +167,11 @@ func (k *resultKeeper) remove(ctx context.Context, results []queue.ResultInfo, i
 	if len(results) == 0 {
 		return nil
 	}
-	forgetAfter := k.queue.window.forgetAfter()
+	eviction := k.queue.window.eviction()
 	if k.queue.needsIDs() {
-		forgetAfter = math.MaxInt64
+		eviction.ForgetAfter = math.MaxInt64
 	}
-	refs := mapped(results, func(r queue.ResultInfo) queue.JobRef { return r.JobRef })
-	if err := k.queue.RemoveResults(ctx, k.queue.currentEpoch(), refs, forgetAfter); err != nil {
+	if err := k.evict(ctx, results, eviction); err != nil {
 		return err
 	}
 	evicted := slices.DeleteFunc(results, func(r queue.ResultInfo) bool { return !isEarly(r) })

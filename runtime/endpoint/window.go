@@ -20,7 +20,8 @@ const (
 )
 
 // windowKeeper decides how long a finished job's id, log and input stay: for the deduplication window,
-// or with delivery.ControllerConfig.ExtendedWindow for as long as they and the results fit.
+// or with delivery.ControllerConfig.ExtendedWindow for as long as they fit. The log and input then go
+// with the result, and the id only when the ids alone do not fit.
 type windowKeeper struct {
 	maintenance
 
@@ -29,12 +30,17 @@ type windowKeeper struct {
 	bounds            queue.ResultBounds // zero unless the window is extended
 	usage             retention.Usage
 	restored, unsaved bool
+	// shortenedAt is when ids last had to make room under the current bounds.
+	shortenedAt time.Time
 }
 
 func (k *windowKeeper) configure(config delivery.ControllerConfig) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.minimum = config.DeduplicationWindow
+	if k.bounds != config.ExtendedWindow {
+		k.shortenedAt = time.Time{}
+	}
 	k.bounds = config.ExtendedWindow
 }
 
@@ -45,21 +51,36 @@ func (k *windowKeeper) extended() bool { return k.bounds != queue.ResultBounds{}
 func (k *windowKeeper) current() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return max(k.minimum, k.usage.Age(k.clock.Now(), k.bounds.MaxAge))
+	return k.currentLocked()
 }
 
-// forgetAfter returns the age from which an id goes with its result.
-func (k *windowKeeper) forgetAfter() time.Duration {
+func (k *windowKeeper) currentLocked() time.Duration {
+	return max(k.minimum, k.usage.IDs.Age(k.clock.Now(), k.bounds.MaxAge))
+}
+
+// shortened returns the window in effect if ids have lately had to go within the retention, and otherwise 0.
+func (k *windowKeeper) shortened() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.minimum <= 0 { // the queue has a window of its own
-		return math.MaxInt64
+	if window := k.currentLocked(); window < k.bounds.MaxAge && k.clock.Since(k.shortenedAt) < evictionMemory {
+		return window
 	}
-	return k.minimum
+	return 0
 }
 
-// resultAge shortens the retention to the age of the oldest job that fits. Removing a result within
-// the minimum window would free no log.
+// eviction returns what goes with a result now.
+func (k *windowKeeper) eviction() queue.Eviction {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	eviction := queue.Eviction{Result: true, History: k.extended(), ForgetAfter: k.currentLocked()}
+	if k.minimum <= 0 { // the queue has a window of its own
+		eviction.ForgetAfter = math.MaxInt64
+	}
+	return eviction
+}
+
+// resultAge shortens the retention to the age of the oldest job that fits. Logs and inputs evict no
+// result within the minimum window, because its caller may still wait for it.
 func (k *windowKeeper) resultAge(retention time.Duration) time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,13 +92,13 @@ func (k *windowKeeper) resultAge(retention time.Duration) time.Duration {
 
 // add counts the jobs that a written batch has ended.
 func (k *windowKeeper) add(batch *queue.Batch) {
-	bytes := retention.Size(batch)
-	if bytes == 0 {
+	size := retention.Size(batch)
+	if size.Data == 0 {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.extended() && k.usage.Add(k.clock.Now(), bytes, k.bounds) {
+	if k.extended() && k.usage.Add(k.clock.Now(), size, k.bounds) {
 		k.unsaved = true
 	}
 }
@@ -87,6 +108,9 @@ func (k *windowKeeper) evict(endedBy time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.usage.Evict(endedBy)
+	if !k.extended() { // otherwise the ids keep their jobs listed
+		k.usage.Unlist(endedBy)
+	}
 	k.unsaved = true
 }
 
@@ -95,16 +119,21 @@ func (k *windowKeeper) applyBounds(ctx context.Context) error {
 	err := k.restore(ctx)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.usage.Trim(k.clock.Now(), k.bounds)
+	now, before := k.clock.Now(), k.usage.IDs.Horizon
+	k.usage.Trim(now, k.bounds)
+	if k.usage.IDs.Horizon.After(before) {
+		k.shortenedAt = now
+		k.usage.Unlist(k.usage.IDs.Horizon)
+	}
 	return err
 }
 
-// evictedTo returns the end of the newest job that has lost its result early, or the zero time.
-func (k *windowKeeper) evictedTo(ctx context.Context) (time.Time, error) {
+// unlistedTo returns the end of the newest job that may have left the lists early, or the zero time.
+func (k *windowKeeper) unlistedTo(ctx context.Context) (time.Time, error) {
 	err := k.applyBounds(ctx)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.usage.EvictedTo, err
+	return k.usage.UnlistedTo, err
 }
 
 // save stores the usage once for each span and eviction, so a restart loses the count of at most one span.
@@ -143,7 +172,7 @@ func (k *windowKeeper) restore(ctx context.Context) error {
 		EndedAt int64 `json:"e"`
 	}
 	if json.Unmarshal(values[1], &eviction) == nil {
-		stored.Evict(time.UnixMicro(eviction.EndedAt))
+		stored.Unlist(time.UnixMicro(eviction.EndedAt))
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

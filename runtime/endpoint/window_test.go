@@ -93,9 +93,10 @@ func TestAnExplicitWindowEndsBeforeTheResultAndEvictsNoneForInputs(t *testing.T)
 
 func TestTheOldestJobsMakeRoom(t *testing.T) {
 	const maxBytes, jobs = 100 << 10, 300
+	const idsFit = maxBytes / queue.ResultOverhead
 	for name, c := range map[string]struct {
 		inputBytes int
-		// fit is how many of the jobs have room.
+		// fit is how many of the jobs have room for more than their ids.
 		fit int
 	}{
 		"for results": {inputBytes: 5000, fit: maxBytes / queue.ResultOverhead}, // such an input is not kept
@@ -113,10 +114,13 @@ func TestTheOldestJobsMakeRoom(t *testing.T) {
 				if f.stats(t).EvictedResults == 0 {
 					t.Error("no eviction is reported")
 				}
+				if window := f.stats(t).ShortenedWindow; window < idsFit*time.Second || window >= longRetention {
+					t.Errorf("the window %v is reported", window)
+				}
 				for range 2 {
 					const margin = 10 // a span, and the jobs of one round of compaction
-					if ids, results := f.kept(jobs); results < c.fit-margin || results > c.fit || ids > c.fit+margin {
-						t.Errorf("%d ids and %d results are kept, want about %d", ids, results, c.fit)
+					if ids, results := f.kept(jobs); results < c.fit-margin || results > c.fit || ids < idsFit-margin || ids > idsFit+margin {
+						t.Errorf("%d ids and %d results are kept, want about %d and %d", ids, results, idsFit, c.fit)
 					}
 					f.restart()
 					<-time.After(2 * taskWindow)
@@ -203,8 +207,33 @@ func TestInputsEvictNoResultThatAFinalStepNeeds(t *testing.T) {
 		if results := f.stats(t).Results.Results; results != 50 {
 			t.Errorf("%d of 50 results are kept", results)
 		}
-		if _, ok, _ := f.queue.Lookup(t.Context(), "0"); ok {
-			t.Error("the oldest input has not made room")
+		if ids, _ := f.kept(50); ids != 50 || f.hasInput("0") || !f.hasInput("49") {
+			t.Errorf("%d ids are kept, the oldest input: %v, the newest: %v", ids, f.hasInput("0"), f.hasInput("49"))
+		}
+	})
+}
+
+func (f taskFlow) hasInput(id string) bool {
+	job, _, err := f.queue.Inspect(f.t.Context(), id)
+	f.must(err)
+	return slices.ContainsFunc(job.History, func(a queue.Attempt) bool { return a.Input.Exists() })
+}
+
+func TestLargeJobsDoNotMakeTheFlowForgetIDs(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		const jobs = 100
+		f := startTaskFlow(t, extendWindow(64<<10))
+		f.storeEach(0, jobs, 3500)
+		for range 2 {
+			<-time.After(2 * taskWindow)
+			if ids, results := f.kept(jobs); ids != jobs || results > 20 || f.hasInput("0") || f.stats(t).ShortenedWindow != 0 {
+				t.Errorf("%d ids and %d results are kept, the oldest input: %v; the window is %v", ids, results, f.hasInput("0"), f.stats(t).ShortenedWindow)
+			}
+			f.restart()
+		}
+		<-time.After(longRetention)
+		if ids, _ := f.kept(jobs); ids != 0 {
+			t.Errorf("after the retention, %d ids are kept", ids)
 		}
 	})
 }

@@ -71,6 +71,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 			FailingKeys: int64(s.FailingKeys), FullKeys: int64(s.FullKeys), Retrying: int64(s.RetryingJobs), Waits: s.Waits[:],
 		},
 	}
+	out.ShortenedWindowSeconds = int64(s.ShortenedWindow / time.Second)
 	reportTasks(out, s.Stats)
 	if s.HeldSteps > 0 {
 		out.HeldStep = heldStepOf(s.HeldStep)

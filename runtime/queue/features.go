@@ -66,9 +66,8 @@ type FeatureQueue interface {
 	// that of ResultInfo.Compare, so the zero value starts with the oldest.
 	ListResults(ctx context.Context, after ResultInfo, limit int) ([]ResultInfo, ResultTotals, error)
 
-	// RemoveResults removes the results of the jobs that have one. A job whose deduplication window
-	// started at least forgetAfter ago goes with its result. It needs no room for new jobs.
-	RemoveResults(ctx context.Context, epoch Epoch, refs []JobRef, forgetAfter time.Duration) error
+	// Evict removes parts of those jobs that have a result. It needs no room for new jobs.
+	Evict(ctx context.Context, epoch Epoch, refs []JobRef, eviction Eviction) error
 
 	// ListCallbacks returns at most limit callbacks with a number above after, ascending, and how many
 	// there are in all.

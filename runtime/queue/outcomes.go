@@ -9,7 +9,7 @@ import (
 )
 
 // JobResult is the answer of a job's successful attempt. It is stored only by the batch that confirms
-// the job, and stays until RemoveResults removes it or its id is stored again. It needs a FeatureQueue.
+// the job, and stays until Evict removes it or its id is stored again. It needs a FeatureQueue.
 type JobResult struct {
 	JobRef
 	protocol.Output
@@ -67,6 +67,15 @@ type ResultBounds struct {
 	MaxAge time.Duration
 	// MaxBytes bounds the sum of all bodies, plus ResultOverhead for each.
 	MaxBytes int64
+}
+
+// Eviction says what FeatureQueue.Evict removes of a job.
+type Eviction struct {
+	Result bool
+	// History is the job's attempts, with their logs and its input.
+	History bool
+	// ForgetAfter makes the whole job go with its result, if its deduplication window started at least that long ago.
+	ForgetAfter time.Duration
 }
 
 // ResultTotals count the stored results as ResultBounds does.

@@ -229,10 +229,10 @@ func (a *Adapter) ListResults(ctx context.Context, after queue.ResultInfo, limit
 	return results, totals, err
 }
 
-// RemoveResults implements queue.FeatureQueue.
-func (a *Adapter) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
+// Evict implements queue.FeatureQueue.
+func (a *Adapter) Evict(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, eviction queue.Eviction) error {
 	return call(ctx, a, func(ctx context.Context, q queue.FeatureQueue) error {
-		return q.RemoveResults(ctx, epoch, refs, forgetAfter)
+		return q.Evict(ctx, epoch, refs, eviction)
 	})
 }
 

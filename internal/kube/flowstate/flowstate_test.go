@@ -87,7 +87,7 @@ func TestAFullVolumeNamesWhatFillsIt(t *testing.T) {
 		queue, results, backlog, letters int64
 		cause, remedy                    string
 	}{
-		"results":      {queue: 100, results: 90, cause: "90.0 MiB for 7 results, 10.0 MiB for job records", remedy: "lower spec.results.maxBytes"},
+		"results":      {queue: 100, results: 90, cause: "90.0 MiB for 7 results, 10.0 MiB for job records", remedy: "lower spec.results.retentionSeconds or spec.results.maxBytes"},
 		"waiting jobs": {queue: 100, backlog: 80, cause: "80.0 MiB for 80 waiting jobs", remedy: "add workers"},
 		"dead letters": {queue: 100, letters: 3, cause: "100.0 MiB for 3 dead letters", remedy: "redrive or drop"},
 		"other files":  {queue: 10, backlog: 2, cause: "90.0 MiB for files outside the queue", remedy: "delete other files"},

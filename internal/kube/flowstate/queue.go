@@ -70,29 +70,6 @@ func heldSnapshot(s *protocolv1.FlowStats) Problem {
 	return OldSnapshot(s.GetOldSnapshot())
 }
 
-// evictedResults says that results were removed before the end of their retention, or that those which
-// a final step needs may soon be.
-func (f Flow) evictedResults(s *protocolv1.FlowStats) Problem {
-	evicted, batch := s.GetEvictedResults(), s.GetResultsAtRisk()
-	if evicted == 0 && batch == "" {
-		return Problem{}
-	}
-	cause := "the results are near spec.results.maxBytes, where the oldest are removed"
-	if evicted > 0 {
-		cause = Count(evicted, "result was", "results were") + " removed within the retention, because the finished jobs exceed spec.results.maxBytes"
-	}
-	remedy := "raise that limit, or lower spec.results.retentionSeconds if results are read sooner"
-	if batch != "" {
-		cause += fmt.Sprintf(", and the final step of batch %q fails if it loses one", batch)
-		remedy = "raise that limit, or let that step end; see what it waits for with " +
-			f.Command("workpulling batches status "+f.Name+" "+argument(batch, "BATCH"))
-	}
-	if f.Queue == v1alpha1.QueueMemory {
-		remedy += "; a Memory queue also limits them to an eighth of the producer's memory"
-	}
-	return Warning(v1alpha1.ReasonResultsEvicted, cause, remedy)
-}
-
 // droppedLogs says that attempts are stored without what spec.history asks for.
 func droppedLogs(s *protocolv1.FlowStats) Problem {
 	const effect = "logs or inputs of jobs are being dropped"
@@ -184,7 +161,7 @@ type content struct {
 func (f Flow) volumeContents(s *protocolv1.FlowStats) []content {
 	v := s.GetVolume()
 	all := []content{
-		{v.GetResultBytes(), Count(v.GetResults(), "result", "results"), "lower spec.results.maxBytes or spec.results.retentionSeconds"},
+		{v.GetResultBytes(), Count(v.GetResults(), "result", "results"), orLowerResults("lower spec.results.retentionSeconds", s)},
 		{s.GetBacklogBytes(), Count(s.GetBacklogJobs(), "waiting job", "waiting jobs"), "add workers, cancel jobs"},
 		{v.GetUsedBytes() - v.GetQueueBytes(), "files outside the queue", "delete other files"},
 		f.otherRecords(s, v.GetQueueBytes()-v.GetResultBytes()-s.GetBacklogBytes()),
@@ -224,7 +201,7 @@ func (f Flow) otherRecords(s *protocolv1.FlowStats, bytes int64) content {
 	}
 	return content{
 		bytes, strings.Join(append(names, "job records and the queue's reserve"), ", "),
-		strings.Join(append(remedies, "lower spec.deduplicationWindowSeconds or spec.results.maxBytes"), ", "),
+		strings.Join(append(remedies, orLowerResults("lower spec.deduplicationWindowSeconds", s)), ", "),
 	}
 }
 

@@ -1,11 +1,11 @@
 // Package retention decides which finished jobs fit into a flow's room for them. A queue counts only
-// its results, so this package counts them together with the logs, inputs and ids that stay as long.
-// It is pure.
+// its results, so this package counts them together with their logs and inputs. It also counts the
+// ids alone, which go only when they exceed the room by themselves. It is pure.
 //
 // Invariants:
-//   - The count covers every job that has ended after Usage.Horizon and within the retention. It can
-//     be too high by one span.
-//   - The horizon never moves back.
+//   - A Count covers every job that has ended after its Horizon and within the retention. It can be
+//     too high by one span.
+//   - A horizon never moves back, and that of the ids is never the later one.
 //   - Memory use does not depend on the number of jobs.
 package retention
 
@@ -22,11 +22,17 @@ const spansPerBound = 64
 
 // Usage is the size of the finished jobs, by the time of their end. Its JSON form is stored.
 type Usage struct {
-	// Horizon is the end of the newest job that no longer fits, or the zero time.
+	// Count has the whole jobs, with their results, logs and inputs.
+	Count
+	IDs Count `json:"ids,omitzero"`
+	// UnlistedTo is the end of the newest job that an eviction may have taken out of the lists.
+	UnlistedTo time.Time `json:"evictedTo,omitzero"`
+}
+
+// Count is the size of one part of the finished jobs.
+type Count struct {
+	// Horizon is the end of the newest job whose part no longer fits, or the zero time.
 	Horizon time.Time `json:"horizon,omitzero"`
-	// EvictedTo is the end of the newest job that has lost its result early. It lags behind Horizon,
-	// because a job stays for the shortest window, and an erased one has no result to lose.
-	EvictedTo time.Time `json:"evictedTo,omitzero"`
 	// Spans are in the order of time.
 	Spans []Span `json:"spans,omitempty"`
 }
@@ -37,54 +43,89 @@ type Span struct {
 	Bytes int64     `json:"bytes"`
 }
 
+// Sizes are what some jobs count as a whole, and with only their ids.
+type Sizes struct{ Data, IDs int64 }
+
 // Size returns what the jobs that a batch ends count. The logs of failed attempts do not count,
 // because they stay for as long as their job is unfinished, and have an allowance of their own.
-func Size(batch *queue.Batch) (bytes int64) {
+func Size(batch *queue.Batch) Sizes {
+	ended, bytes := len(batch.Results), 0
 	for i := range batch.Results {
-		bytes += queue.ResultOverhead + int64(len(batch.Results[i].Body))
+		bytes += len(batch.Results[i].Body)
 	}
 	for i := range batch.History {
 		if a := &batch.History[i]; a.Outcome == protocol.Confirmed {
-			bytes += int64(a.Bytes())
+			bytes += a.Bytes()
 		}
 	}
 	for _, c := range batch.Cancels {
 		if c.Final { // the job has no result, but its id stays
-			bytes += queue.ResultOverhead
+			ended++
 		}
 	}
-	return bytes
+	ids := int64(ended) * queue.ResultOverhead
+	return Sizes{Data: ids + int64(bytes), IDs: ids}
 }
 
-// Add counts jobs that have ended now. It reports whether that has filled a span.
-func (u *Usage) Add(now time.Time, bytes int64, bounds queue.ResultBounds) (filled bool) {
+// Add counts the jobs that a batch has ended now. It reports whether that has filled a span.
+func (u *Usage) Add(now time.Time, size Sizes, bounds queue.ResultBounds) (filled bool) {
+	filledData := u.add(now, size.Data, bounds)
+	filledIDs := u.IDs.add(now, size.IDs, bounds)
+	return filledData || filledIDs
+}
+
+// Trim forgets the spans that have expired, and moves the horizons past those that do not fit.
+func (u *Usage) Trim(now time.Time, bounds queue.ResultBounds) {
+	u.trim(now, bounds)
+	u.IDs.trim(now, bounds)
+	u.Horizon = later(u.Horizon, u.IDs.Horizon) // no result outlasts its id
+}
+
+// Evict notes that the jobs which had ended by then have lost their results.
+func (u *Usage) Evict(endedBy time.Time) { u.Horizon = later(u.Horizon, endedBy) }
+
+// Unlist notes that the jobs which had ended by then may be missing from lists.
+func (u *Usage) Unlist(endedBy time.Time) { u.UnlistedTo = later(u.UnlistedTo, endedBy) }
+
+// Continue puts what an earlier producer has counted before this count.
+func (u *Usage) Continue(earlier Usage) {
+	u.prepend(earlier.Count)
+	u.IDs.prepend(earlier.IDs)
+	u.Unlist(earlier.UnlistedTo)
+}
+
+// Age returns for how long what is counted stays now: the retention, or less if older jobs do not fit.
+func (c *Count) Age(now time.Time, retention time.Duration) time.Duration {
+	return min(now.Sub(c.Horizon), retention) // Sub saturates for the zero time
+}
+
+func (c *Count) add(now time.Time, bytes int64, bounds queue.ResultBounds) (filled bool) {
 	spanBytes := bounds.MaxBytes / spansPerBound
-	if n := len(u.Spans); n == 0 || u.Spans[n-1].Bytes >= spanBytes {
-		u.Spans = append(u.Spans, Span{})
+	if n := len(c.Spans); n == 0 || c.Spans[n-1].Bytes >= spanBytes {
+		c.Spans = append(c.Spans, Span{})
 	}
-	last := &u.Spans[len(u.Spans)-1]
+	last := &c.Spans[len(c.Spans)-1]
 	last.End = now
 	last.Bytes += bytes
 	return last.Bytes >= spanBytes
 }
 
-// Trim forgets the spans that have expired, and moves the horizon past those that do not fit.
-func (u *Usage) Trim(now time.Time, bounds queue.ResultBounds) {
-	u.Spans = slices.DeleteFunc(u.Spans, func(s Span) bool { return now.Sub(s.End) >= bounds.MaxAge })
+func (c *Count) trim(now time.Time, bounds queue.ResultBounds) {
+	c.Spans = slices.DeleteFunc(c.Spans, func(s Span) bool { return now.Sub(s.End) >= bounds.MaxAge })
 	room := bounds.MaxBytes
-	for i, s := range slices.Backward(u.Spans) {
+	for i, s := range slices.Backward(c.Spans) {
 		room -= s.Bytes
 		if room < 0 {
-			u.Horizon = later(u.Horizon, s.End)
-			u.Spans = slices.Delete(u.Spans, 0, i+1)
+			c.Horizon = later(c.Horizon, s.End)
+			c.Spans = slices.Delete(c.Spans, 0, i+1)
 			return
 		}
 	}
 }
 
-// Evict notes that the jobs which had ended by then have lost their results.
-func (u *Usage) Evict(endedBy time.Time) {
-	u.Horizon, u.EvictedTo = later(u.Horizon, endedBy), later(u.EvictedTo, endedBy)
+func (c *Count) prepend(earlier Count) {
+	c.Horizon = later(c.Horizon, earlier.Horizon)
+	c.Spans = slices.Concat(earlier.Spans, c.Spans)
 }
 
 func later(a, b time.Time) time.Time {
@@ -92,16 +133,4 @@ func later(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// Continue puts what an earlier producer has counted before this count.
-func (u *Usage) Continue(earlier Usage) {
-	u.Horizon = later(u.Horizon, earlier.Horizon)
-	u.Evict(earlier.EvictedTo)
-	u.Spans = slices.Concat(earlier.Spans, u.Spans)
-}
-
-// Age returns for how long finished jobs stay now: the retention, or less if older ones do not fit.
-func (u *Usage) Age(now time.Time, retention time.Duration) time.Duration {
-	return min(now.Sub(u.Horizon), retention) // Sub saturates for the zero time
 }

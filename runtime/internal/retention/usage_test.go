@@ -21,17 +21,17 @@ func TestSize(t *testing.T) {
 	parts := history.Parts{Log: history.Part{Data: make([]byte, 300)}, Input: history.Part{Data: make([]byte, 20)}}
 	for name, c := range map[string]struct {
 		batch queue.Batch
-		want  int64
+		want  Sizes
 	}{
-		"a result":              {queue.Batch{Results: []queue.JobResult{{Body: make([]byte, 8)}}}, 520},
-		"a log and an input":    {queue.Batch{History: attempt(protocol.Confirmed, parts)}, 320},
-		"the log of a failure":  {queue.Batch{History: attempt(protocol.Nacked, parts)}, 0},
-		"a cancelled job":       {queue.Batch{Cancels: []queue.Cancel{{Final: true}}}, 512},
-		"a request to cancel":   {queue.Batch{Cancels: []queue.Cancel{{}}}, 0},
-		"a success without log": {queue.Batch{History: attempt(protocol.Confirmed, history.Parts{})}, 0},
+		"a result":              {queue.Batch{Results: []queue.JobResult{{Body: make([]byte, 8)}}}, Sizes{520, 512}},
+		"a log and an input":    {queue.Batch{History: attempt(protocol.Confirmed, parts)}, Sizes{320, 0}},
+		"the log of a failure":  {queue.Batch{History: attempt(protocol.Nacked, parts)}, Sizes{}},
+		"a cancelled job":       {queue.Batch{Cancels: []queue.Cancel{{Final: true}}}, Sizes{512, 512}},
+		"a request to cancel":   {queue.Batch{Cancels: []queue.Cancel{{}}}, Sizes{}},
+		"a success without log": {queue.Batch{History: attempt(protocol.Confirmed, history.Parts{})}, Sizes{}},
 	} {
 		if got := Size(&c.batch); got != c.want {
-			t.Errorf("%s counts %d bytes, want %d", name, got, c.want)
+			t.Errorf("%s counts %+v, want %+v", name, got, c.want)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestTheHorizonKeepsWhatFits(t *testing.T) {
 			now = now.Add(time.Duration(1+random.IntN(1000)) * time.Millisecond)
 			jobs = append(jobs, Span{End: now, Bytes: 1 + random.Int64N(largest)})
 			before := usage.Horizon
-			usage.Add(now, jobs[len(jobs)-1].Bytes, bounds)
+			usage.Add(now, Sizes{Data: jobs[len(jobs)-1].Bytes}, bounds)
 			usage.Trim(now, bounds)
 			var kept int64
 			for _, job := range jobs {
@@ -71,10 +71,11 @@ func TestAnEarlierCountGoesFirst(t *testing.T) {
 	bounds := queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 100}
 	at := func(minute int) time.Time { return start.Add(time.Duration(minute) * time.Minute) }
 	var usage Usage
-	usage.Add(at(3), 40, bounds)
-	usage.Continue(Usage{Horizon: at(0), Spans: []Span{{at(1), 40}, {at(2), 40}}})
+	usage.Add(at(3), Sizes{Data: 40, IDs: 10}, bounds)
+	usage.Continue(Usage{Horizon: at(0), Spans: []Span{{at(1), 40}, {at(2), 40}}, IDs: Count{Spans: []Span{{at(2), 20}}}})
 	usage.Trim(at(4), bounds)
-	if diff := cmp.Diff(Usage{Horizon: at(1), Spans: []Span{{at(2), 40}, {at(3), 40}}}, usage); diff != "" {
+	want := Usage{Horizon: at(1), Spans: []Span{{at(2), 40}, {at(3), 40}}, IDs: Count{Spans: []Span{{at(2), 20}, {at(3), 10}}}}
+	if diff := cmp.Diff(want, usage); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -4234,9 +4234,13 @@ type FlowStats struct {
 	AppliesTasks bool `protobuf:"varint,118,opt,name=applies_tasks,json=appliesTasks,proto3" json:"applies_tasks,omitempty"`
 	// lost_outbox is the last day on which the flow had an outbox source, as in 2026-01-31. It is empty
 	// if the flow has one now, or has had none for a week.
-	LostOutbox    string `protobuf:"bytes,125,opt,name=lost_outbox,json=lostOutbox,proto3" json:"lost_outbox,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LostOutbox string `protobuf:"bytes,125,opt,name=lost_outbox,json=lostOutbox,proto3" json:"lost_outbox,omitempty"`
+	// shortened_window_seconds is how long ids are remembered, while they alone exceed spec.results.maxBytes.
+	ShortenedWindowSeconds int64 `protobuf:"varint,140,opt,name=shortened_window_seconds,json=shortenedWindowSeconds,proto3" json:"shortened_window_seconds,omitempty"`
+	// damaged_metadata counts the damaged records of the queue's metadata that the producer has lately found.
+	DamagedMetadata int64 `protobuf:"varint,141,opt,name=damaged_metadata,json=damagedMetadata,proto3" json:"damaged_metadata,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4883,6 +4887,20 @@ func (x *FlowStats) GetLostOutbox() string {
 		return x.LostOutbox
 	}
 	return ""
+}
+
+func (x *FlowStats) GetShortenedWindowSeconds() int64 {
+	if x != nil {
+		return x.ShortenedWindowSeconds
+	}
+	return 0
+}
+
+func (x *FlowStats) GetDamagedMetadata() int64 {
+	if x != nil {
+		return x.DamagedMetadata
+	}
+	return 0
 }
 
 // HeldStep is the final step of a batch. If it has only a batch, that is gone.
@@ -7250,7 +7268,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xe2\x1e\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xc9\x1f\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7349,7 +7367,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\rlimited_tasks\x18u \x03(\v2\x1b.workpulling.v1.LimitedTaskR\flimitedTasks\x12#\n" +
 	"\rapplies_tasks\x18v \x01(\bR\fappliesTasks\x12\x1f\n" +
 	"\vlost_outbox\x18} \x01(\tR\n" +
-	"lostOutbox\x1aY\n" +
+	"lostOutbox\x129\n" +
+	"\x18shortened_window_seconds\x18\x8c\x01 \x01(\x03R\x16shortenedWindowSeconds\x12*\n" +
+	"\x10damaged_metadata\x18\x8d\x01 \x01(\x03R\x0fdamagedMetadata\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xaf\x01\n" +

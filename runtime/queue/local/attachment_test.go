@@ -300,7 +300,7 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 
 			history := []queue.JobAttempt{{JobRef: refOf(1), Number: 2}}
 			apply(t, q, epoch, queue.Batch{History: history, Confirms: []queue.JobRef{refOf(1)}})
-			must(t, q.RemoveResults(t.Context(), epoch, []queue.JobRef{refOf(2), refOf(3)}, 0))
+			must(t, q.Evict(t.Context(), epoch, []queue.JobRef{refOf(2), refOf(3)}, queue.Eviction{Result: true}))
 			if _, left, err := q.ListResults(t.Context(), queue.ResultInfo{}, 1); left != (queue.ResultTotals{}) || err != nil {
 				t.Errorf("%+v are left, error %v", left, err)
 			}
@@ -363,7 +363,7 @@ func TestFullVolumeIsWorkedOffWithJobFeatures(t *testing.T) {
 		numbers = append(numbers, c.Number)
 	}
 	must(t, v.q.RemoveCallbacks(t.Context(), v.epoch, numbers))
-	must(t, v.q.RemoveResults(t.Context(), v.epoch, confirmed, math.MaxInt64))
+	must(t, v.q.Evict(t.Context(), v.epoch, confirmed, queue.Eviction{Result: true, ForgetAfter: math.MaxInt64}))
 	v.workOff(nil)
 	v.storeAgain(1)
 }

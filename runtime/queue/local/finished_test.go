@@ -150,7 +150,7 @@ func (f *taskLife) trim() {
 			due = append(due, r.JobRef)
 		}
 	}
-	f.must(f.queue.RemoveResults(ctx, f.epoch, due, f.window))
+	f.must(f.queue.Evict(ctx, f.epoch, due, queue.Eviction{Result: true, ForgetAfter: f.window}))
 	_, err = f.queue.Compact(ctx, f.epoch, jobsPerTrim)
 	f.must(err)
 }

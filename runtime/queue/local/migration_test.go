@@ -69,7 +69,7 @@ func worksOff(t *testing.T, q *local.Queue, dir string, want migrationtest.Conte
 		for _, r := range chunk {
 			refs = append(refs, r.JobRef)
 		}
-		must(t, q.RemoveResults(t.Context(), epoch, refs, 0))
+		must(t, q.Evict(t.Context(), epoch, refs, queue.Eviction{Result: true}))
 	}
 	for removed := 1; removed > 0; {
 		removed, err = q.Compact(t.Context(), epoch, 200)

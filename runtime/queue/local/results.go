@@ -120,12 +120,12 @@ func (q *Queue) ListResults(ctx context.Context, after queue.ResultInfo, limit i
 	return results, totals, nil
 }
 
-// RemoveResults implements queue.FeatureQueue. Ids are scattered over their index, so on a full volume
+// Evict implements queue.FeatureQueue. Ids are scattered over their index, so on a full volume
 // deleting many can need more pages than are free; it then takes several steps.
-func (q *Queue) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
+func (q *Queue) Evict(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, eviction queue.Eviction) error {
 	refs = slices.Clone(refs)
 	err := q.write(ctx, epoch, 0, func(d *draft, now time.Time) error {
-		changes, err := ledger.RemoveResults(d, refs, forgetAfter, now)
+		changes, err := ledger.Evict(d, refs, eviction, now)
 		if err != nil {
 			return err
 		}
@@ -135,8 +135,8 @@ func (q *Queue) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []que
 	if !outOfSpace(err) || half == 0 {
 		return err
 	}
-	if err := q.RemoveResults(ctx, epoch, refs[:half], forgetAfter); err != nil {
+	if err := q.Evict(ctx, epoch, refs[:half], eviction); err != nil {
 		return err
 	}
-	return q.RemoveResults(ctx, epoch, refs[half:], forgetAfter)
+	return q.Evict(ctx, epoch, refs[half:], eviction)
 }

@@ -10,7 +10,7 @@
 //   - Writers are serialised by a semaphore that respects the context's deadline (B-057). Readers
 //     never wait for a Load.
 //   - Memory is bounded by the unsettled jobs, the ids of the deduplication window,
-//     queue.MaxAuditLines, the results that RemoveResults leaves, and fixed amounts of history,
+//     queue.MaxAuditLines, the results that Evict leaves, and fixed amounts of history,
 //     checkpoints and callbacks.
 //   - Tombstones and their index hold no pointers, so the garbage collector does not scan them.
 //   - Ids are compared after a hash lookup, so collisions affect no answer.

@@ -94,10 +94,10 @@ func (q *Queue) ListResults(ctx context.Context, after queue.ResultInfo, limit i
 	return found, totals, err
 }
 
-// RemoveResults implements queue.FeatureQueue.
-func (q *Queue) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
+// Evict implements queue.FeatureQueue.
+func (q *Queue) Evict(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, eviction queue.Eviction) error {
 	return q.write(ctx, epoch, func(now time.Time) error {
-		changes, err := ledger.RemoveResults(q.rows, slices.Clone(refs), forgetAfter, now)
+		changes, err := ledger.Evict(q.rows, slices.Clone(refs), eviction, now)
 		for i := range changes {
 			q.rows.put(&changes[i], nil)
 		}

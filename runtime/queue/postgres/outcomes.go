@@ -152,12 +152,12 @@ func (q *Queue) ListResults(ctx context.Context, after queue.ResultInfo, limit i
 	return slices.DeleteFunc(found, func(r queue.ResultInfo) bool { return r.StoreSeq == 0 }), totals, nil
 }
 
-// RemoveResults implements queue.FeatureQueue.
-func (q *Queue) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
+// Evict implements queue.FeatureQueue.
+func (q *Queue) Evict(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, eviction queue.Eviction) error {
 	refs = slices.Clone(refs)
 	do := func(t *transaction, now time.Time) error {
 		t.maintenance = true
-		changes, err := ledger.RemoveResults(t.view, refs, forgetAfter, now)
+		changes, err := ledger.Evict(t.view, refs, eviction, now)
 		for _, change := range changes {
 			t.put(change, body{})
 		}

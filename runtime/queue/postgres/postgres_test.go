@@ -267,8 +267,8 @@ func (p *pair) ListResults(ctx context.Context, after queue.ResultInfo, limit in
 	return p.next().ListResults(ctx, after, limit)
 }
 
-func (p *pair) RemoveResults(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, forgetAfter time.Duration) error {
-	return p.next().RemoveResults(ctx, epoch, refs, forgetAfter)
+func (p *pair) Evict(ctx context.Context, epoch queue.Epoch, refs []queue.JobRef, eviction queue.Eviction) error {
+	return p.next().Evict(ctx, epoch, refs, eviction)
 }
 
 func (p *pair) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {

@@ -141,7 +141,12 @@ const never = time.Duration(math.MaxInt64)
 
 func (f *fixture) removeResults(forgetAfter time.Duration, refs ...queue.JobRef) {
 	f.Helper()
-	f.fails("removing results", f.features().RemoveResults(f.Context(), f.epoch, refs, forgetAfter), nil)
+	f.evict(queue.Eviction{Result: true, ForgetAfter: forgetAfter}, refs...)
+}
+
+func (f *fixture) evict(eviction queue.Eviction, refs ...queue.JobRef) {
+	f.Helper()
+	f.fails("evicting", f.features().Evict(f.Context(), f.epoch, refs, eviction), nil)
 }
 
 // trim removes the oldest results, and keeps their ids.

@@ -100,6 +100,17 @@ var finishedJobs = []scenario{
 		f.clock.Advance(window)
 		f.removeResults(window, r)
 	})},
+	{"the result and the history are evicted before the id", forEachSize(func(f *fixture, r queue.JobRef, _ int) {
+		f.evict(queue.Eviction{Result: true, History: true, ForgetAfter: window}, r)
+		f.remainsAre(r, remains{Remembered: true, Listed: true})
+		f.forget(r)
+	})},
+	{"the history is evicted before the result and the id", forEachSize(func(f *fixture, r queue.JobRef, size int) {
+		f.clock.Advance(window)
+		f.evict(queue.Eviction{History: true}, r)
+		f.remainsAre(r, remains{Remembered: true, Listed: true, Body: size})
+		f.removeResults(window, r)
+	})},
 	{"an erasure leaves only the id", forEachSize(func(f *fixture, r queue.JobRef, _ int) {
 		f.erase(r, nil)
 		f.remainsAre(r, remains{Remembered: true, Listed: true})

@@ -137,7 +137,7 @@ var combinations = []scenario{
 		f.load()
 		_, err := former.Apply(f.Context(), stale, b)
 		f.fails("applying", err, queue.ErrFenced)
-		err = former.(queue.FeatureQueue).RemoveResults(f.Context(), stale, []queue.JobRef{f.result("called").JobRef}, 0)
+		err = former.(queue.FeatureQueue).Evict(f.Context(), stale, []queue.JobRef{f.result("called").JobRef}, queue.Eviction{Result: true})
 		f.fails("removing results", err, queue.ErrFenced)
 		f.fails("removing callbacks", former.(queue.FeatureQueue).RemoveCallbacks(f.Context(), stale, []int64{1}), queue.ErrFenced)
 		b.Cancels = append(b.Cancels, queue.Cancel{JobRef: ref("never issued", 99)})

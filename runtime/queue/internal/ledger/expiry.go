@@ -26,8 +26,8 @@ func Expire(e Entry) Change {
 	return c
 }
 
-// RemoveResults plans queue.FeatureQueue.RemoveResults. It sorts refs, which the caller must own.
-func RemoveResults(view View, refs []queue.JobRef, forgetAfter time.Duration, now time.Time) ([]Change, error) {
+// Evict plans queue.FeatureQueue.Evict. It sorts refs, which the caller must own.
+func Evict(view View, refs []queue.JobRef, eviction queue.Eviction, now time.Time) ([]Change, error) {
 	slices.SortFunc(refs, func(a, b queue.JobRef) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
 	changes := make([]Change, 0, len(refs))
 	for _, ref := range refs {
@@ -39,16 +39,28 @@ func RemoveResults(view View, refs []queue.JobRef, forgetAfter time.Duration, no
 		if !found || e.JobRef != ref || !e.Outcome.HasResult() || repeated {
 			continue
 		}
-		// A store need not record a window that has started with the result.
-		windowOver := e.Accepted && now.Sub(cmp.Or(e.Since, e.Outcome.Result.StoredAt)) >= forgetAfter
-		c := removal(e)
-		if !windowOver && !e.Forgotten() {
-			c.After = e
-			c.After.Outcome = e.Outcome.edited((*Outcome).dropResult)
-		}
-		changes = append(changes, c)
+		changes = append(changes, evict(e, eviction, now))
 	}
 	return changes, nil
+}
+
+func evict(e Entry, eviction queue.Eviction, now time.Time) Change {
+	// A store need not record a window that has started with the result.
+	windowOver := e.Accepted && now.Sub(cmp.Or(e.Since, e.Outcome.Result.StoredAt)) >= eviction.ForgetAfter
+	idIsOver := windowOver || e.Forgotten()
+	if eviction.Result && idIsOver {
+		return removal(e)
+	}
+	c := Change{Before: e, After: e, Job: -1, erases: eviction.History}
+	c.After.Outcome = e.Outcome.edited(func(o *Outcome) {
+		if eviction.Result {
+			o.dropResult()
+		}
+		if eviction.History {
+			o.dropAttempt()
+		}
+	})
+	return c
 }
 
 // Erase plans erasing a job, or returns queue.ErrNotFound if ref may not be erased.
