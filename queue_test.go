@@ -48,9 +48,11 @@ func TestAQueueThatMayIgnorePartsOfAWriteIsRefusedByName(t *testing.T) {
 			equal(t, err != nil, c.refused)
 			if err != nil {
 				contains(t, err.Error(), "workpulling."+name)
-			} else {
-				wantError(t, p.Close(), nil)
+				return
 			}
+			ended, cancel := context.WithCancel(t.Context())
+			cancel()
+			_ = p.Run(ended) // which closes the queue
 		})
 	}
 }

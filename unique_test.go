@@ -1,7 +1,6 @@
 package workpulling
 
 import (
-	"context"
 	"testing"
 	"time"
 )

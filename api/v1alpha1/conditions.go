@@ -289,6 +289,9 @@ const (
 	// ReasonVolumeNearlyFull: the volume has less free space than the largest job
 	// and its result need. The message says what fills it.
 	ReasonVolumeNearlyFull = "VolumeNearlyFull"
+	// ReasonMetadataDamaged: records of batches, schedules or tasks have failed their
+	// checksums within the last day. The producer rebuilds what it can. Check the storage.
+	ReasonMetadataDamaged = "MetadataDamaged"
 	// ReasonResultsEvicted: spec.results.maxBytes has removed results or ids within their
 	// retention, or may soon remove results that a final step needs. Raise it.
 	ReasonResultsEvicted = "ResultsEvicted"

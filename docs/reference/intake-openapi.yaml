@@ -1393,6 +1393,7 @@ paths:
                   damaged: {type: integer, description: 'Dead letters without a payload.'}
                   results: {type: integer}
                   damagedResults: {type: integer, description: 'Results without their body.'}
+                  damagedMetadata: {type: integer, description: 'Records of batches, schedules and tasks without their value.'}
                   callbacks: {type: integer, description: 'Outcomes that are not delivered yet.'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}

@@ -103,6 +103,8 @@ type Counts struct {
 	// DamagedResults counts the results whose body is lost.
 	DamagedResults int64 `json:"damagedResults,omitzero"`
 	Callbacks      int64 `json:"callbacks,omitzero"`
+	// DamagedMetadata counts the records of batches, schedules and tasks whose value is lost.
+	DamagedMetadata int64 `json:"damagedMetadata,omitzero"`
 }
 
 func (c Counts) String() string {
@@ -113,6 +115,9 @@ func (c Counts) String() string {
 	if c.DamagedResults > 0 {
 		text += fmt.Sprintf("; the bodies of %d of the results are lost to damage", c.DamagedResults)
 	}
+	if c.DamagedMetadata > 0 {
+		text += fmt.Sprintf("; %d of the records of batches, schedules and tasks are lost to damage", c.DamagedMetadata)
+	}
 	if c.Damaged > 0 {
 		text += fmt.Sprintf("; the payloads of %d of the dead letters are lost to damage", c.Damaged)
 	}
@@ -122,6 +127,11 @@ func (c Counts) String() string {
 // Track returns a snapshot that is counted as it is read.
 func (c *Counts) Track(s queue.Snapshot) queue.Snapshot {
 	s.Records = Observe(s.Records, c.add)
+	s.Metadata = Observe(s.Metadata, func(m *queue.Metadata) {
+		if m.Damaged {
+			c.DamagedMetadata++
+		}
+	})
 	s.Results = Observe(s.Results, func(r *queue.StoredResult) {
 		if c.Results++; r.Omitted == queue.OmittedDamaged {
 			c.DamagedResults++

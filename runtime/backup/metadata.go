@@ -10,7 +10,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// A line of metadata ends at either bound. An entry has six tokens, and a byte of a key takes at
+// A line of metadata ends at either bound. An entry has up to eight tokens, and a byte of a key takes at
 // most six, so the line stays below maxLineTokens and maxLineBytes.
 const (
 	metadataLineEntries = 1000
@@ -18,8 +18,22 @@ const (
 )
 
 type metadataEntry struct {
-	Key   string `json:"key"`
-	Value []byte `json:"value"`
+	Key string `json:"key"`
+	// Value is damagedValue if Damaged is set.
+	Value   []byte `json:"value"`
+	Damaged bool   `json:"damaged,omitzero"`
+}
+
+// damagedValue is for release 0.8, which demands a value, and cannot decode this one.
+const damagedValue = "?"
+
+// damagedEntry returns the entry of a damaged value. Its key may be damaged too, and is then replaced by one that follows previousKey.
+func damagedEntry(m *queue.Metadata, previousKey string) *queue.Metadata {
+	entry := &queue.Metadata{Key: m.Key, Value: []byte(damagedValue), Damaged: true}
+	if checkMetadata(entry, previousKey) != nil {
+		entry.Key = previousKey + "\x00"
+	}
+	return entry
 }
 
 func checkMetadata(m *queue.Metadata, previousKey string) error {
@@ -46,6 +60,9 @@ func writeMetadata(encoder *jsontext.Encoder, s queue.Snapshot) error {
 		return json.MarshalEncode(encoder, &full)
 	}
 	err := each(s.Metadata, func(m *queue.Metadata) error {
+		if m.Damaged {
+			m = damagedEntry(m, lastKey)
+		}
 		if err := checkMetadata(m, lastKey); err != nil {
 			return err
 		}
@@ -71,6 +88,9 @@ func (r *reader) metadata() (m queue.Metadata, ok bool, err error) {
 	m = queue.Metadata(r.current.Metadata[0])
 	err = checkMetadata(&m, r.lastKey)
 	r.lastKey = m.Key
+	if m.Damaged {
+		m.Value = nil
+	}
 	return m, true, err
 }
 

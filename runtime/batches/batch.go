@@ -100,6 +100,8 @@ type Batch struct {
 	Listed *int64 `json:"listed,omitzero"`
 	// Reclose is set while a batch that was closed is open for redrives or replacements.
 	Reclose bool `json:"reclose,omitzero"`
+	// Rebuilt is set if the record was damaged. Only a person can then tell whether the members are the right ones.
+	Rebuilt bool `json:"rebuilt,omitzero"`
 	// HasFiles is set once a member has the name of a file.
 	HasFiles bool `json:"hasFiles,omitzero"`
 	// Overwrites counts the members that have discarded a result of another batch by reusing its id.

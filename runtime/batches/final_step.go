@@ -74,7 +74,7 @@ func (b *Batch) surplus() int64 {
 
 // holdsStep reports whether all members have ended, and the step needs a person.
 func (b *Batch) holdsStep() bool {
-	return b.Counts.Stored == 0 && (b.Counts.Confirmed < b.Size || b.surplus() > 0)
+	return b.Counts.Stored == 0 && (b.Counts.Confirmed < b.Size || b.surplus() > 0 || b.Rebuilt)
 }
 
 // awaitsStep reports whether the members have announced a final step that is not stored yet.
@@ -204,6 +204,9 @@ func (x *transaction) readStep(id string, record Member) Step {
 
 // findHold needs a batch that holdsStep.
 func (t *Tracker) findHold(ctx context.Context, b *Batch) (Hold, error) {
+	if b.Counts.Confirmed == b.Size && b.Rebuilt {
+		return Hold{Member: Member{State: StatusUnknown}}, nil
+	}
 	if b.Counts.Confirmed == b.Size {
 		return Hold{Surplus: b.surplus()}, nil
 	}

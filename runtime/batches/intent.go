@@ -352,7 +352,7 @@ func (t *Tracker) awaitIntents(ctx context.Context, match func(*Intent) bool) er
 
 // loadIntents takes over the intents that an earlier producer has left.
 func (t *Tracker) loadIntents(ctx context.Context) error {
-	records, err := t.options.Queue.ListMetadata(ctx, firstIntentKey, lastIntentKey, math.MaxInt32)
+	records, err := t.listRecords(ctx, firstIntentKey, lastIntentKey, math.MaxInt32)
 	if err != nil {
 		return err
 	}

@@ -162,7 +162,7 @@ func (x *transaction) belongsTo(owner string, job Job) bool {
 func (x *transaction) create(owner, name string) *Batch {
 	if x.newest == 0 && x.err == nil {
 		var newest []queue.Metadata
-		newest, x.err = x.options.Queue.ListMetadata(x.ctx, firstBatchKey, lastBatchKey, 1)
+		newest, x.err = x.listRecords(x.ctx, firstBatchKey, lastBatchKey, 1)
 		if len(newest) > 0 {
 			x.newest = numberOf(newest[0].Key)
 		}

@@ -17,7 +17,7 @@ func (x *transaction) link(b *Batch) {
 
 // loadLinks reads the links that an earlier producer has left.
 func (t *Tracker) loadLinks(ctx context.Context) error {
-	records, err := t.options.Queue.ListMetadata(ctx, firstLinkKey, lastLinkKey, math.MaxInt32)
+	records, err := t.listRecords(ctx, firstLinkKey, lastLinkKey, math.MaxInt32)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func (t *Tracker) Get(ctx context.Context, id string) (*Batch, error) {
 // Named returns at most limit batches that have a name, whoever owns them.
 func (t *Tracker) Named(ctx context.Context, name string, limit int) (found []*Batch, err error) {
 	x, prefix := t.begin(ctx), nameKey(Separator+name)
-	names, err := t.options.Queue.ListMetadata(ctx, prefix, prefix+afterAll, limit)
+	names, err := t.listRecords(ctx, prefix, prefix+afterAll, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (x *transaction) list(after int64, limit int) (page []*Batch, next int64, e
 	if after > 0 {
 		from = batchKey(after)
 	}
-	records, err := x.options.Queue.ListMetadata(x.ctx, from, lastBatchKey, limit+1)
+	records, err := x.listRecords(x.ctx, from, lastBatchKey, limit+1)
 	if len(records) > limit {
 		records, next = records[:limit], numberOf(records[limit-1].Key)
 	}
@@ -136,7 +136,7 @@ func (t *Tracker) close(ctx context.Context, id string) (*Batch, error) {
 	return t.update(ctx, 0, func(x *transaction) (closed *Batch) {
 		var holds []queue.Metadata
 		if prefix := holdKey(id, ""); x.err == nil {
-			holds, x.err = t.options.Queue.ListMetadata(x.ctx, prefix, prefix+afterAll, math.MaxInt32)
+			holds, x.err = t.listRecords(x.ctx, prefix, prefix+afterAll, math.MaxInt32)
 		}
 		for _, hold := range holds {
 			x.written[hold.Key] = nil

@@ -45,7 +45,7 @@ func (t *Tracker) hasParents() bool {
 
 // loadParents reads the parents that an earlier producer has recorded.
 func (t *Tracker) loadParents(ctx context.Context) error {
-	records, err := t.options.Queue.ListMetadata(ctx, firstParentKey, lastParentKey, math.MaxInt32)
+	records, err := t.listRecords(ctx, firstParentKey, lastParentKey, math.MaxInt32)
 	if err != nil {
 		return err
 	}

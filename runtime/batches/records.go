@@ -15,7 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// The keys and values of this file are stored. A value that cannot be decoded counts as absent.
+// The keys and values of this file are stored. repair.go replaces a value that has failed its checksum.
 
 // chunkSize is how many members share one value.
 const chunkSize = 64
@@ -40,10 +40,13 @@ func numberOf(key string) int64 {
 	return math.MaxInt64 - inverted
 }
 
+// The keys of names, places and chunks start with these.
+const firstNameKey, firstJobKey, firstChunkKey = "n/", "j/", "m/"
+
 // nameKey holds a batch's number. The name comes first, so that one list finds it for every owner.
 func nameKey(id string) string {
 	owner, name, _ := strings.Cut(id, Separator)
-	return "n/" + name + Separator + owner
+	return firstNameKey + name + Separator + owner
 }
 
 // holdKey says that a batch is open until the batch with an id is closed, because replacements that
@@ -87,12 +90,15 @@ func intentKey(epoch queue.Epoch, count uint64) string {
 }
 
 // jobKey holds the place of the job with an id. It is only a hint: the member there must have the id.
-func jobKey(id string) string { return "j/" + id }
+func jobKey(id string) string { return firstJobKey + id }
 
 // place is a position in a batch, from 0.
 type place struct{ batch, position int64 }
 
 func (p place) chunkKey() string { return fmt.Sprintf("m/%016x/%08x", p.batch, p.position/chunkSize) }
+
+// chunkPrefix starts the keys of a batch's chunks.
+func chunkPrefix(number int64) string { return fmt.Sprintf("m/%016x/", number) }
 
 func (p place) encode() []byte { return fmt.Appendf(nil, "%d/%d", p.batch, p.position) }
 

@@ -162,7 +162,7 @@ func (t *Tracker) swapStop(id string, old, next *stop) bool {
 
 // loadStops takes over the orders that an earlier producer has left.
 func (t *Tracker) loadStops(ctx context.Context) error {
-	records, err := t.options.Queue.ListMetadata(ctx, firstStopKey, lastStopKey, math.MaxInt32)
+	records, err := t.listRecords(ctx, firstStopKey, lastStopKey, math.MaxInt32)
 	for _, record := range records {
 		t.swapStop(strings.TrimPrefix(record.Key, firstStopKey), nil, decodeStop(record.Value))
 		signal(t.stopsDue)

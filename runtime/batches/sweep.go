@@ -211,7 +211,7 @@ func (t *Tracker) removeMembers(ctx context.Context, id string) error {
 // removeStaleHolds deletes the holds of the batches that have closed again by themselves.
 func (x *transaction) removeStaleHolds() {
 	var holds []queue.Metadata
-	holds, x.err = x.options.Queue.ListMetadata(x.ctx, firstHoldKey, lastHoldKey, removalKeys)
+	holds, x.err = x.listRecords(x.ctx, firstHoldKey, lastHoldKey, removalKeys)
 	for _, hold := range holds {
 		if b := x.batch(decodeNumber(string(hold.Value))); b == nil || !b.Reclose {
 			x.written[hold.Key] = nil

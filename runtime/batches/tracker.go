@@ -95,6 +95,8 @@ type Tracker struct {
 	// stops has the orders that are not carried out yet, by the ids of their batches. stopRound is closed after each try.
 	stops     map[string]*stop
 	stopRound chan struct{}
+	// damaged has the keys of the records that await their repair.
+	damaged map[string]bool
 	// resolving is set while abandoned intents are left, unless the last step has failed.
 	resolving bool
 	// writing is set while changes are on their way to the queue.
@@ -118,6 +120,7 @@ func New(options Options) *Tracker {
 		stepsDue: make(chan struct{}, 1), stepsToCheck: map[string]bool{}, heldSteps: map[string]HeldStep{},
 		incomplete: map[string]bool{}, unsealed: map[string]bool{}, parents: parentIndex{},
 		stops: map[string]*stop{}, stopsDue: make(chan struct{}, 1), stopRound: make(chan struct{}),
+		damaged: map[string]bool{},
 	}
 }
 
@@ -233,6 +236,7 @@ func (t *Tracker) step(ctx context.Context, requests []*request) (err error) {
 		}
 		t.loadedEpoch.Store(uint64(epoch))
 	}
+	t.repair(ctx, epoch)
 	empty, err := t.resolveIntents(ctx, epoch)
 	if err != nil {
 		return err

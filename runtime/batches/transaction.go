@@ -46,6 +46,7 @@ func (x *transaction) prefetch(keys ...string) {
 		return
 	}
 	values, err := x.options.Queue.ReadMetadata(x.ctx, missing)
+	damaged, err := queue.DamagedKeys(err)
 	if err != nil {
 		x.err = err
 		return
@@ -53,13 +54,18 @@ func (x *transaction) prefetch(keys ...string) {
 	for i, value := range values {
 		x.stored[missing[i]] = value
 	}
+	if len(damaged) > 0 {
+		x.rebuild(damaged)
+	}
 }
 
 func (x *transaction) get(key string) []byte {
+	if _, ok := x.written[key]; !ok {
+		x.prefetch(key) // which writes a record that it has to rebuild
+	}
 	if value, ok := x.written[key]; ok {
 		return value
 	}
-	x.prefetch(key)
 	return x.stored[key]
 }
 

@@ -21,6 +21,7 @@ type flowQueue struct {
 	batches        *batches.Tracker
 	tasks          *taskRecorder
 	window         *windowKeeper
+	damage         damageWatcher
 	occurrences    occurrenceSet
 	// failureJobsUnchecked is set from a load until the failure jobs that the queue asks for are stored.
 	failureJobsUnchecked atomic.Bool
@@ -33,6 +34,7 @@ func (q *flowQueue) setLoaded(epoch queue.Epoch) {
 	q.failureJobsUnchecked.Store(q.HasFeatures())
 	q.epoch.Store(uint64(epoch))
 	q.batches.CheckAll()
+	nudge(q.damage.loaded)
 }
 
 func (q *flowQueue) currentEpoch() queue.Epoch { return queue.Epoch(q.epoch.Load()) }

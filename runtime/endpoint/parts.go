@@ -41,6 +41,7 @@ const sweepRounds = 6
 func (p *Producer) buildParts() {
 	o, state := &p.options, &p.controllerState
 	m := maintenance{queue: p.queue, clock: o.Clock, log: o.Log, interval: o.CompactEvery}
+	p.queue.damage = damageWatcher{maintenance: m, loaded: make(chan struct{}, 1)}
 	p.queue.window = &windowKeeper{maintenance: m}
 	p.queue.window.configure(o.Config)
 	p.queue.batches = batches.New(batches.Options{

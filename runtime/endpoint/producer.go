@@ -210,6 +210,7 @@ func (p *Producer) Run(ctx context.Context) error {
 	background.Go(func() { p.room.run(tasks) })
 	background.Go(func() { p.results.run(tasks) })
 	background.Go(func() { p.table.run(tasks) })
+	background.Go(func() { p.queue.damage.run(tasks) })
 	background.Go(func() { p.failureJobs.run(tasks) })
 	if p.tracer != nil {
 		defer p.recordFailures()()

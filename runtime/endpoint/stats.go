@@ -64,6 +64,8 @@ type ProducerStats struct {
 	QueueFormat uint64
 	// Orphans are jobs that were stored more than OrphanAge ago and that their producer never acknowledged, as last counted.
 	Orphans int64
+	// DamagedMetadata counts the damaged records of the queue's metadata that were found lately.
+	DamagedMetadata int
 	// Results are the stored results as last counted.
 	Results queue.ResultTotals
 	// EvictedResults counts the results that MaxBytes has lately removed within their retention.
@@ -103,6 +105,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	}
 	stats.IncompleteBatch, stats.IncompleteBatches = p.queue.batches.IncompleteBatch()
 	stats.UnsealedBatch, stats.UnsealedBatches = p.queue.batches.UnsealedBatch()
+	stats.DamagedMetadata = p.queue.damage.recent()
 	stats.Refused = p.refused.Counts()
 	_, stats.Results = p.results.get()
 	stats.EvictedResults = p.results.recentlyEvicted()

@@ -19,13 +19,14 @@ type tableKeeper struct {
 	changed chan struct{}
 }
 
-// read returns nil if the table is absent or damaged, because the first worker announces it again.
+// read returns nil if the table is absent. A damaged one cannot be waited for, because only a worker
+// can announce it again, and no worker registers before the load has ended.
 func (k *tableKeeper) read(ctx context.Context) (*protocol.TaskTable, error) {
 	if !k.queue.HasFeatures() {
 		return nil, nil
 	}
 	values, err := k.queue.ReadMetadata(ctx, []string{tasksKey})
-	if err != nil {
+	if _, err := queue.DamagedKeys(err); err != nil {
 		return nil, err
 	}
 	table, _ := protocol.ParseTaskTable(values[0])

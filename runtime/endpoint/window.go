@@ -15,7 +15,7 @@ import (
 const (
 	// usageKey is the metadata key of the retention.Usage.
 	usageKey = "usage"
-	// evictionKey is where release 0.7 stored the end of the newest job whose result it had evicted.
+	// evictionKey is where release 0.7 stored the end of the newest job whose result it had evicted. The usage replaces it.
 	evictionKey = "f/0000000000000000"
 )
 
@@ -149,7 +149,7 @@ func (k *windowKeeper) save(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return k.queue.WriteMetadata(ctx, k.queue.currentEpoch(), []queue.Metadata{{Key: usageKey, Value: value}}, nil)
+	return k.queue.WriteMetadata(ctx, k.queue.currentEpoch(), []queue.Metadata{{Key: evictionKey}, {Key: usageKey, Value: value}}, nil)
 }
 
 // restore reads what an earlier producer has counted, once.
@@ -161,11 +161,12 @@ func (k *windowKeeper) restore(ctx context.Context) error {
 		return nil
 	}
 	values, err := k.queue.ReadMetadata(ctx, []string{usageKey, evictionKey})
+	damaged, err := queue.DamagedKeys(err)
 	if err != nil {
 		return err
 	}
 	var stored retention.Usage
-	if json.Unmarshal(values[0], &stored) != nil { // absent or damaged; the queue still bounds the results
+	if json.Unmarshal(values[0], &stored) != nil { // the queue still bounds the results
 		stored = retention.Usage{}
 	}
 	var eviction struct {
@@ -174,10 +175,14 @@ func (k *windowKeeper) restore(ctx context.Context) error {
 	if json.Unmarshal(values[1], &eviction) == nil {
 		stored.Unlist(time.UnixMicro(eviction.EndedAt))
 	}
+	if len(damaged) > 0 { // nothing says any longer which jobs were evicted
+		stored.Unlist(k.clock.Now())
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.restored {
 		k.usage.Continue(stored)
+		k.unsaved = k.unsaved || len(damaged) > 0
 	}
 	k.restored = true
 	return nil

@@ -72,6 +72,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		},
 	}
 	out.ShortenedWindowSeconds = int64(s.ShortenedWindow / time.Second)
+	out.DamagedMetadata = int64(s.DamagedMetadata)
 	reportTasks(out, s.Stats)
 	if s.HeldSteps > 0 {
 		out.HeldStep = heldStepOf(s.HeldStep)

@@ -76,11 +76,12 @@ type FeatureQueue interface {
 	// RemoveCallbacks forgets delivered callbacks. Unknown numbers are ignored.
 	RemoveCallbacks(ctx context.Context, epoch Epoch, numbers []int64) error
 
-	// ReadMetadata returns the value of each key, or nil for one that is absent or damaged.
+	// ReadMetadata returns the value of each key, or nil for one that is absent. If any is damaged, that is nil
+	// too, and the values come with a *DamagedMetadataError.
 	ReadMetadata(ctx context.Context, keys []string) ([][]byte, error)
 
 	// ListMetadata returns at most limit values with a key above after and below before, in the order
-	// of the keys' bytes. It skips damaged ones.
+	// of the keys' bytes. Damaged ones are marked, and the list then comes with a *DamagedMetadataError.
 	ListMetadata(ctx context.Context, after, before string, limit int) ([]Metadata, error)
 
 	// WriteMetadata sets values with distinct keys, and adds the callbacks under the next numbers, in

@@ -1,12 +1,35 @@
 package queue
 
-import "unicode/utf8"
+import (
+	"errors"
+	"fmt"
+	"unicode/utf8"
+)
 
 // Metadata is a value that a producer keeps beside the jobs, such as the counts of a batch of jobs.
 // A queue does not interpret it.
 type Metadata struct {
 	Key   string
 	Value []byte
+	// Damaged is set, and Value is nil, if the queue has the key but has lost its value. An import keeps
+	// that state, and a write of the key ends it.
+	Damaged bool
+}
+
+// DamagedMetadataError says that some of the values that were asked for are damaged. It comes with
+// the intact ones. A caller must not treat a damaged value as absent.
+type DamagedMetadataError struct{ Keys []string }
+
+func (e *DamagedMetadataError) Error() string {
+	return fmt.Sprintf("%d records of the queue's metadata are damaged; check the queue's storage", len(e.Keys))
+}
+
+// DamagedKeys takes an error of ReadMetadata or ListMetadata apart. other is nil if the intact values were read.
+func DamagedKeys(err error) (keys []string, other error) {
+	if damage, ok := errors.AsType[*DamagedMetadataError](err); ok {
+		return damage.Keys, nil
+	}
+	return nil, err
 }
 
 // Bounds of Metadata.

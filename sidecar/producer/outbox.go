@@ -55,14 +55,19 @@ func (r *outboxRecord) update(ctx context.Context, producer occurrences.Producer
 		return err
 	}
 	day := ""
+	if !present {
+		stored, err := producer.ListMetadata(ctx, "outbox/", "outbox0", 1)
+		if _, err := queue.DamagedKeys(err); err != nil {
+			return err
+		}
+		if len(stored) > 0 {
+			day = string(stored[0].Value)
+			present = stored[0].Damaged // the source may have been there until today
+		}
+	}
 	if present {
 		day = today
 		err = producer.WriteMetadata(ctx, flow.Epoch, []queue.Metadata{{Key: outboxKey, Value: []byte(today)}}, nil)
-	} else {
-		var stored []queue.Metadata
-		if stored, err = producer.ListMetadata(ctx, "outbox/", "outbox0", 1); len(stored) > 0 {
-			day = string(stored[0].Value)
-		}
 	}
 	if err == nil {
 		r.day.Store(&day)
@@ -70,7 +75,7 @@ func (r *outboxRecord) update(ctx context.Context, producer occurrences.Producer
 	return err
 }
 
-// recentDay returns the recorded day, or "" if it is absent, damaged or too long ago.
+// recentDay returns the recorded day, or "" if it is absent or too long ago.
 func (r *outboxRecord) recentDay(now time.Time) string {
 	day := r.day.Load()
 	if day == nil {

@@ -140,6 +140,8 @@ func checkCommand() *cobra.Command {
 			err := backup.Verify(progress.track(s))
 			if err == nil && progress.counts.Damaged > 0 {
 				err = fmt.Errorf("the queue has damaged jobs: %s; drop them and submit them again under new ids", progress.counts)
+			} else if err == nil && progress.counts.DamagedMetadata > 0 {
+				err = fmt.Errorf("the queue has damaged records: %s; start or restart the flow's producer, which repairs what it can, and then read its status", progress.counts)
 			} else if err == nil && progress.counts.DamagedResults > 0 {
 				err = fmt.Errorf("the queue has damaged results, which go when their retention ends: %s", progress.counts)
 			}

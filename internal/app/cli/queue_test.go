@@ -233,3 +233,16 @@ func measureQueue(b *testing.B, queueType, dsn string, lines ...string) {
 		b.ReportMetric(float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)/1024, name+"-MiB")
 	}
 }
+
+func TestDamagedMetadataIsReportedByTheCheckAndTheExport(t *testing.T) {
+	t.Parallel()
+	var export bytes.Buffer
+	must(backup.Write(&export, backup.Origin{}, queue.Snapshot{Cursor: 1, Metadata: func(yield func(queue.Metadata, error) bool) {
+		_ = yield(queue.Metadata{Key: "t/ann|may", Damaged: true}, nil) && yield(queue.Metadata{Key: "t/\xff", Damaged: true}, nil)
+	}}))
+	const report = "2 of the records of batches, schedules and tasks are lost to damage"
+	b := newBench(t, fmt.Sprintf(manifests, "Local"))
+	b.queue("import FLOW -", export.String(), 0, report)
+	b.queue("check --flow FLOW", "", exitFailed, report)
+	b.queue("export FLOW", "", 0, report)
+}

@@ -35,6 +35,7 @@ var table = []row{
 	{find: anyFlow(operatorUnreachable)},
 	{reasons: []string{v1alpha1.ReasonVolumeNearlyFull}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.nearlyFull},
 	{reasons: []string{v1alpha1.ReasonConnectionChangeFailed}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.connectionChange},
+	{reasons: []string{v1alpha1.ReasonMetadataDamaged}, condition: v1alpha1.ConditionQueueAvailable, find: Flow.damagedMetadata},
 	{reasons: []string{v1alpha1.ReasonOldSnapshot}, condition: v1alpha1.ConditionQueueAvailable, find: anyFlow(heldSnapshot)},
 	{reasons: []string{v1alpha1.ReasonKeysBlocked}, condition: v1alpha1.ConditionHasBlockedKeys, find: Flow.BlockedKeys},
 	{reasons: []string{v1alpha1.ReasonReplacementOverdue}, condition: v1alpha1.ConditionDeliveryStalled, find: Flow.overdueReplacement},

@@ -32,6 +32,7 @@ func TroubledReports() (reports []TroubledReport) {
 		{"JobsStalled", &stats{StallMessage: "no credit"}},
 		{"VolumeNearlyFull", &stats{Volume: &protocolv1.VolumeUsage{}}},
 		{"ConnectionChangeFailed", &stats{ConnectionMessage: "wrong password"}},
+		{"MetadataDamaged", &stats{DamagedMetadata: 1}},
 		{"OldSnapshot", &stats{OldSnapshot: &protocolv1.OldSnapshot{}}},
 		{"KeysBlocked/k1", &stats{Jobs: &counts{BlockedKeys: 1}, TroubledKeys: &keys{Blocked: "/k1"}}},
 		{"ReplacementOverdue/w1", &stats{Workers: workers{{PodName: "/w1", ReplaceOverdue: true}}}},

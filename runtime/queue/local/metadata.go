@@ -80,10 +80,10 @@ func (d *draft) addCallbacksAndAllocate(callbacks []queue.Callback, cost int64) 
 // ReadMetadata implements queue.FeatureQueue.
 func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
 	keys = slices.Clone(keys)
-	return readView(ctx, q, func(v *view) ([][]byte, error) {
-		values, buffered := make([][]byte, len(keys)), make([]bool, len(keys))
+	return ledger.MetadataValues(readView(ctx, q, func(v *view) ([]queue.Metadata, error) {
+		found, buffered := make([]queue.Metadata, len(keys)), make([]bool, len(keys))
 		for i, key := range keys {
-			values[i], buffered[i] = v.bufferedAttachment(metadataKey(key))
+			found[i].Value, buffered[i] = v.bufferedAttachment(metadataKey(key))
 		}
 		t, err := v.tree()
 		if err != nil {
@@ -91,18 +91,19 @@ func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, erro
 		}
 		for i, key := range keys {
 			if buffered[i] {
-				values[i] = bytes.Clone(values[i])
+				found[i] = ledger.StoredMetadata(key, bytes.Clone(found[i].Value), true)
 			} else {
-				values[i], _ = t.attachment(metadataKey(key)) // nil if it is damaged
+				value, err := t.attachment(metadataKey(key))
+				found[i] = ledger.StoredMetadata(key, value, err == nil)
 			}
 		}
-		return values, nil
-	})
+		return found, nil
+	}))
 }
 
 // ListMetadata implements queue.FeatureQueue.
 func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error) {
-	return readView(ctx, q, func(v *view) (found []queue.Metadata, _ error) {
+	return ledger.MetadataList(readView(ctx, q, func(v *view) (found []queue.Metadata, _ error) {
 		scan, err := v.scanMetadata(after, before)
 		if err != nil {
 			return nil, err
@@ -111,7 +112,7 @@ func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit in
 			found = append(found, m)
 		}
 		return found, nil
-	})
+	}))
 }
 
 // metadataScan reads the metadata between two keys in ascending order.
@@ -136,18 +137,19 @@ func (v *view) scanMetadata(after, before string) (_ *metadataScan, err error) {
 	return s, err
 }
 
-// next skips removed and damaged values, and returns false at the end.
+// next skips removed values, and returns false at the end.
 func (s *metadataScan) next(m *queue.Metadata) bool {
-	for m.Value = nil; m.Value == nil; s.after = m.Key {
+	for *m = (queue.Metadata{}); m.Value == nil && !m.Damaged; s.after = m.Key {
 		m.Key = s.table.nextMetadataKey(s.after)
 		switch {
 		case len(s.bufferedKeys) > 0 && (m.Key == "" || s.bufferedKeys[0] <= m.Key):
 			m.Key, s.bufferedKeys = s.bufferedKeys[0], s.bufferedKeys[1:]
-			m.Value = bytes.Clone(s.buffered[m.Key])
+			*m = ledger.StoredMetadata(m.Key, bytes.Clone(s.buffered[m.Key]), true)
 		case m.Key == "" || m.Key >= s.before:
 			return false
 		default:
-			m.Value, _ = s.table.attachment(metadataKey(m.Key))
+			value, _ := s.table.attachment(metadataKey(m.Key))
+			*m = ledger.StoredMetadata(m.Key, value, value != nil)
 		}
 	}
 	return true
@@ -161,10 +163,23 @@ func (t *table) nextMetadataKey(after string) string {
 		return ""
 	}
 	cursor := b.Cursor()
-	for part, _ := cursor.Seek(metadataKey(after).prefix()); part != nil; part, _ = cursor.Next() {
-		if key := parseMetadataKey(part); key > after {
+	for part, record := cursor.Seek(metadataKey(after).prefix()); part != nil; part, record = cursor.Next() {
+		key := parseMetadataKey(part)
+		if key == "" {
+			key = keyOfDamagedPart(part, record)
+		}
+		if key > after {
 			return key
 		}
 	}
 	return ""
+}
+
+// keyOfDamagedPart finds a value whose first part no longer looks like one. It returns "" for an intact part.
+func keyOfDamagedPart(part, record []byte) string {
+	const partNumberBytes = 2
+	if _, err := unseal(part, record); err == nil || len(part) < attachmentKeyBytes+partNumberBytes {
+		return ""
+	}
+	return string(part[attachmentKeyBytes : len(part)-partNumberBytes])
 }

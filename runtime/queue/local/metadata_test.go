@@ -3,6 +3,7 @@ package local_test
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,11 +62,11 @@ func TestACallbackWithMetadataSurvivesACrash(t *testing.T) {
 	}
 }
 
-func TestDamagedMetadataIsAbsent(t *testing.T) {
-	dir, want := t.TempDir(), []queue.Metadata{metadataOf("b", "sound")}
+func TestDamagedMetadataIsReported(t *testing.T) {
+	dir, want := t.TempDir(), []queue.Metadata{{Key: "a", Damaged: true}, metadataOf("b", "sound")}
 	q, epoch := failedJobs(t, dir)
 	for _, value := range []string{"old", "new"} { // salvage must not bring back the old one
-		must(t, q.WriteMetadata(t.Context(), epoch, []queue.Metadata{metadataOf("a", strings.Repeat(value, 1000)), want[0]}, nil))
+		must(t, q.WriteMetadata(t.Context(), epoch, []queue.Metadata{metadataOf("a", strings.Repeat(value, 1000)), want[1]}, nil))
 		must(t, local.Drain(q))
 	}
 	must(t, q.Close())
@@ -78,15 +79,41 @@ func TestDamagedMetadataIsAbsent(t *testing.T) {
 	q = open(t, dir)
 	var exported everything
 	must(t, q.Export(t.Context(), exported.read))
-	listed, err := q.ListMetadata(t.Context(), "", "z", 1)
-	must(t, err)
-	for name, got := range map[string][]queue.Metadata{"Salvage": salvaged.Metadata, "Export": exported.Metadata, "List": listed} {
+	listed, err := q.ListMetadata(t.Context(), "", "z", 2)
+	if keys, _ := queue.DamagedKeys(err); !slices.Equal(keys, []string{"a"}) {
+		t.Errorf("the list has the error %v", err)
+	}
+	if n := len(salvaged.Metadata); n == 0 || salvaged.Metadata[n-1].Key != "b" || n > 1 && !salvaged.Metadata[0].Damaged {
+		t.Errorf("salvaged the metadata %+v", salvaged.Metadata)
+	}
+	for name, got := range map[string][]queue.Metadata{"Export": exported.Metadata, "List": listed} {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}
 	values, err := q.ReadMetadata(t.Context(), []string{"a", "b"})
-	if diff := cmp.Diff([][]byte{nil, want[0].Value}, values); diff != "" || err != nil {
+	keys, _ := queue.DamagedKeys(err)
+	if diff := cmp.Diff([][]byte{nil, want[1].Value}, values) + cmp.Diff([]string{"a"}, keys); diff != "" {
+		t.Errorf("error %v (-want +got):\n%s", err, diff)
+	}
+}
+
+func TestMetadataWithADamagedPartNumberIsReported(t *testing.T) {
+	dir := t.TempDir()
+	q, epoch := failedJobs(t, dir)
+	must(t, q.WriteMetadata(t.Context(), epoch, []queue.Metadata{metadataOf("a", "value")}, nil))
+	must(t, local.Drain(q))
+	must(t, q.Close())
+	edit(t, dir, func(tx *bolt.Tx) error {
+		b := tx.Bucket([]byte("metadata"))
+		key, record := b.Cursor().First()
+		flipped, record := slices.Clone(key), slices.Clone(record)
+		flipped[len(flipped)-1] ^= 4
+		must(t, b.Delete(key))
+		return b.Put(flipped, record)
+	})
+	listed, err := open(t, dir).ListMetadata(t.Context(), "", "z", 2)
+	if diff := cmp.Diff([]queue.Metadata{{Key: "a", Damaged: true}}, listed); diff != "" || err == nil {
 		t.Errorf("error %v (-want +got):\n%s", err, diff)
 	}
 }

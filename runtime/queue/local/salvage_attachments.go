@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 // mergeTreeAttachments adds the loose attachments of damaged buckets to the live ones, and gives the
@@ -58,7 +59,7 @@ func (s *salvage) numbers(k kind) []int64 {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// metadata yields the values that are intact. Nothing counts them, so it cannot say how many are lost.
+// metadata yields the values whose keys are left, and reports the damaged ones. Nothing counts the others.
 func (s *salvage) metadata(ctx context.Context) iter.Seq2[queue.Metadata, error] {
 	return func(yield func(queue.Metadata, error) bool) {
 		var keys []string
@@ -73,14 +74,21 @@ func (s *salvage) metadata(ctx context.Context) iter.Seq2[queue.Metadata, error]
 			}
 		}
 		slices.Sort(keys)
+		damaged := 0
 		for _, key := range slices.Compact(keys) {
-			value, _ := s.attachment(metadataKey(key))
-			if value == nil {
+			value, err := s.attachment(metadataKey(key))
+			m := ledger.StoredMetadata(key, value, err == nil)
+			if m.Damaged {
+				damaged++
+			} else if m.Value == nil {
 				continue
 			}
-			if err := ctx.Err(); !yield(queue.Metadata{Key: key, Value: value}, err) || err != nil {
+			if err := ctx.Err(); !yield(m, err) || err != nil {
 				return
 			}
+		}
+		if damaged > 0 {
+			s.reportf("%d records of batches, schedules or tasks are damaged.", damaged)
 		}
 	}
 }

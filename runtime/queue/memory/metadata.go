@@ -16,8 +16,11 @@ type metadata struct {
 	keyBytes int
 }
 
-func (m metadata) key() string   { return m.data[:m.keyBytes] }
-func (m metadata) value() []byte { return []byte(m.data[m.keyBytes:]) }
+func (m metadata) key() string { return m.data[:m.keyBytes] }
+
+func (m metadata) stored() queue.Metadata {
+	return ledger.StoredMetadata(m.key(), []byte(m.data[m.keyBytes:]), true)
+}
 
 func metadataKey(key string) metadata { return metadata{key, len(key)} }
 
@@ -29,15 +32,15 @@ func newMetadataTree() *btree.BTree[metadata] {
 
 // ReadMetadata implements queue.FeatureQueue.
 func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
-	values := make([][]byte, len(keys))
+	found := make([]queue.Metadata, len(keys))
 	err := q.read(ctx, func() {
 		for i, key := range keys {
 			if m, ok := q.metadata.Get(metadataKey(key)); ok {
-				values[i] = m.value()
+				found[i] = m.stored()
 			}
 		}
 	})
-	return values, err
+	return ledger.MetadataValues(found, err)
 }
 
 // ListMetadata implements queue.FeatureQueue.
@@ -45,12 +48,12 @@ func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit in
 	err = q.read(ctx, func() {
 		q.metadata.AscendRange(metadataKey(after+"\x00"), metadataKey(before), func(m metadata) bool {
 			if len(found) < limit {
-				found = append(found, queue.Metadata{Key: m.key(), Value: m.value()})
+				found = append(found, m.stored())
 			}
 			return len(found) < limit
 		})
 	})
-	return found, err
+	return ledger.MetadataList(found, err)
 }
 
 // WriteMetadata implements queue.FeatureQueue.

@@ -49,16 +49,13 @@ func (t *transaction) addMetadata(sealed map[string][]byte) {
 	maps.Copy(t.metadata, sealed)
 }
 
-// scanMetadata reads a key and its value, which is nil if it is absent or damaged.
+// scanMetadata reads a key and its value, which is nil if it is absent.
 func scanMetadata(row pgx.CollectableRow) (queue.Metadata, error) {
 	var key, sealed []byte
 	err := row.Scan(&key, &sealed)
-	m := queue.Metadata{Key: string(key)}
-	m.Value, _ = unseal(sealed, keySum(m.Key))
-	return m, err
+	value, _ := unseal(sealed, keySum(string(key)))
+	return ledger.StoredMetadata(string(key), value, value != nil || sealed == nil), err
 }
-
-func noMetadata(m queue.Metadata) bool { return m.Value == nil }
 
 // metadata writes in the order of the keys, so that each page of the index is visited once.
 func (w *writer) metadata(sealed map[string][]byte) {
@@ -86,27 +83,15 @@ func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, erro
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	return collect(ctx, q, func(row pgx.CollectableRow) ([]byte, error) {
-		m, err := scanMetadata(row)
-		return m.Value, err
-	}, q.sql.readMetadata, q.flow, bytesOf(keys))
+	return ledger.MetadataValues(collect(ctx, q, scanMetadata, q.sql.readMetadata, q.flow, bytesOf(keys)))
 }
 
-// ListMetadata implements queue.FeatureQueue. It reads on past damaged values, because callers take
-// a short page for the last.
-func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) (found []queue.Metadata, _ error) {
-	for more := true; more && len(found) < limit; {
-		page, err := collect(ctx, q, scanMetadata, q.sql.listMetadata, q.flow, []byte(after), []byte(before), limit-len(found))
-		if err != nil {
-			return nil, err
-		}
-		more = len(found)+len(page) == limit
-		if more {
-			after = page[len(page)-1].Key
-		}
-		found = append(found, slices.DeleteFunc(page, noMetadata)...)
+// ListMetadata implements queue.FeatureQueue.
+func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error) {
+	if limit <= 0 {
+		return nil, nil
 	}
-	return found, nil
+	return ledger.MetadataList(collect(ctx, q, scanMetadata, q.sql.listMetadata, q.flow, []byte(after), []byte(before), limit))
 }
 
 // WriteMetadata implements queue.FeatureQueue.

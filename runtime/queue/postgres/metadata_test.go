@@ -90,18 +90,34 @@ func TestLoadWaitsWithoutTheRightToAddMetadata(t *testing.T) {
 	hasMetadata(t, guest, "key")
 }
 
-func TestDamagedMetadataIsAbsent(t *testing.T) {
+func TestDamagedMetadataIsReported(t *testing.T) {
 	server := sharedServer(t)
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
 	_, _, epoch := load(t, q)
 	writeMetadata(t, q, epoch, "a", "b", "c", "d", "e")
 	must(t, postgres.Exec(t.Context(), q, `UPDATE workpulling.metadata SET value = set_byte(value, 0, 0) WHERE key IN ('a', 'b');
 		UPDATE workpulling.metadata SET key = 'cc' WHERE key = 'c'`))
-	hasMetadata(t, q, "d", "e")
-	got, err := q.ReadMetadata(t.Context(), []string{"a", "cc", "d"})
-	if diff := cmp.Diff([][]byte{nil, nil, []byte("value of d")}, got); err != nil || diff != "" {
+	got, err := q.ReadMetadata(t.Context(), []string{"a", "cc", "d", "f"})
+	keys, _ := queue.DamagedKeys(err)
+	if diff := cmp.Diff([][]byte{nil, nil, []byte("value of d"), nil}, got) + cmp.Diff([]string{"a", "cc"}, keys); diff != "" {
 		t.Errorf("error %v (-want +got)\n%s", err, diff)
 	}
+	listed, err := q.ListMetadata(t.Context(), "a", "z", 3)
+	keys, _ = queue.DamagedKeys(err)
+	want := append([]queue.Metadata{{Key: "b", Damaged: true}, {Key: "cc", Damaged: true}}, metadataOf("d")...)
+	if diff := cmp.Diff(want, listed) + cmp.Diff([]string{"b", "cc"}, keys); diff != "" {
+		t.Errorf("error %v (-want +got)\n%s", err, diff)
+	}
+	must(t, q.Export(t.Context(), func(s queue.Snapshot) error {
+		for m, err := range s.Metadata {
+			if isDamaged := m.Key < "d"; err != nil || m.Damaged != isDamaged {
+				t.Errorf("the export has %+v, %v", m, err)
+			}
+		}
+		return nil
+	}))
+	must(t, q.WriteMetadata(t.Context(), epoch, append(metadataOf("a"), queue.Metadata{Key: "b"}, queue.Metadata{Key: "cc"}), nil))
+	hasMetadata(t, q, "a", "d", "e")
 }
 
 func TestImportReplacesMetadataOnlyWhenItCommits(t *testing.T) {

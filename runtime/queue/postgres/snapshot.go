@@ -205,7 +205,7 @@ func (s *snapshot) readMetadata(ctx context.Context, yield func(queue.Metadata, 
 	var last string
 	return readPages(func(m queue.Metadata, _ error) bool {
 		last = m.Key
-		return noMetadata(m) || yield(m, nil)
+		return yield(m, nil)
 	}, func() (pgx.Rows, error) {
 		return s.tx.Query(ctx, s.sql.listMetadata, s.q.flow, []byte(last), []byte(migrationKey), exportLargeRows)
 	}, scanMetadata)

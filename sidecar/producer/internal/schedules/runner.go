@@ -132,16 +132,22 @@ func (r *Runner) load(ctx context.Context, rules []rule) error {
 	return err
 }
 
+// lostVersion stands for a damaged record. No rule has it, so the record is replaced as after an edit, or removed.
+const lostVersion = "lost"
+
 func (r *Runner) readRecords(ctx context.Context, epoch queue.Epoch) error {
 	stored, err := r.producer.ListMetadata(ctx, keyPrefix, keyEnd, maxRecords)
-	if err != nil {
+	if _, err := queue.DamagedKeys(err); err != nil {
 		return fmt.Errorf("reading the queue's metadata: %w", err)
 	}
 	r.epoch = epoch
 	clear(r.entries)
 	for _, m := range stored {
 		e := &entry{redrives: -1}
-		if json.Unmarshal(m.Value, &e.record) == nil { // a damaged record starts again
+		if json.Unmarshal(m.Value, &e.record) != nil {
+			e.record = record{Version: lostVersion}
+		}
+		if m.Validate() == nil { // a damaged key could not be written
 			r.entries[strings.TrimPrefix(m.Key, keyPrefix)] = e
 		}
 	}
