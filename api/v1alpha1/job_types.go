@@ -134,8 +134,9 @@ type ResultsSpec struct {
 
 	// maxBytes limits the total size of all results. Each counts its size plus 512 bytes.
 	// Without deduplicationWindowSeconds, the logs and inputs of successes count too. Above
-	// the limit, the oldest are removed early. Absent means a tenth of a Local queue's
-	// volume, and otherwise 1 GiB.
+	// the limit, the oldest are removed early. Their ids stay until the ids alone exceed
+	// it, at 512 bytes each. Absent means a tenth of a Local queue's volume, and otherwise
+	// 1 GiB.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1024

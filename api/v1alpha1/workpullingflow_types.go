@@ -106,8 +106,8 @@ type WorkPullingFlowSpec struct {
 	Payload PayloadSpec `json:"payload,omitzero"`
 
 	// deduplicationWindowSeconds is how long a finished job's id is remembered. A job that
-	// is submitted again within this time does not run again. Absent means for as long as
-	// results are kept, and at least 600.
+	// is submitted again within this time does not run again. Absent means
+	// results.retentionSeconds, unless the ids exceed results.maxBytes, and at least 600.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1

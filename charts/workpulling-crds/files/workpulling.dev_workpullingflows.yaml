@@ -201,8 +201,8 @@ spec:
               deduplicationWindowSeconds:
                 description: deduplicationWindowSeconds is how long a finished job's
                   id is remembered. A job that is submitted again within this time
-                  does not run again. Absent means for as long as results are kept,
-                  and at least 600.
+                  does not run again. Absent means results.retentionSeconds, unless
+                  the ids exceed results.maxBytes, and at least 600.
                 format: int32
                 maximum: 604800
                 minimum: 1
@@ -4088,7 +4088,8 @@ spec:
                     description: maxBytes limits the total size of all results. Each
                       counts its size plus 512 bytes. Without deduplicationWindowSeconds,
                       the logs and inputs of successes count too. Above the limit,
-                      the oldest are removed early. Absent means a tenth of a Local
+                      the oldest are removed early. Their ids stay until the ids alone
+                      exceed it, at 512 bytes each. Absent means a tenth of a Local
                       queue's volume, and otherwise 1 GiB.
                     format: int64
                     maximum: 17592186044416

@@ -8,7 +8,7 @@ from urllib.parse import parse_qs
 import pytest
 from test_client import intake
 
-from workpulling import AccessDenied, AsyncClient, Client, InvalidRequest, NotFound, Unavailable
+from workpulling import AccessDenied, AsyncClient, Client, InvalidRequest, Unavailable
 
 NOON = datetime.datetime(2030, 1, 2, 12, tzinfo=datetime.UTC)
 JOB = {"id": "a", "state": "confirmed", "attempts": 0}
