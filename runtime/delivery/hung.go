@@ -91,7 +91,8 @@ func (h *hungHandlers) add(p *hungPod, seq int64, locks protocol.Locks) {
 	h.pacer.shares.AddAbandoned(h.now, a.Key, 1)
 	h.changed = h.changed || a.Task != 0
 	locksKey := a.Key != 0 && h.limitsKeys()
-	if locksKey || a.Name != 0 || a.Task != 0 {
+	mayHoldFailureJob := len(h.failureTasks) > 0
+	if locksKey || a.Name != 0 || a.Task != 0 || mayHoldFailureJob {
 		h.members.markLockHolder(p.pod)
 	}
 }
@@ -191,6 +192,9 @@ func (c *Controller) MaySucceedLate(now Now) (seqs []int64) {
 	}
 	return seqs
 }
+
+// AwaitsWorkers reports whether a worker from before the load may still return, with handlers that MaySucceedLate lacks.
+func (c *Controller) AwaitsWorkers() bool { return len(c.barrier.awaited) > 0 }
 
 func (e *env) limitsKeys() bool { return e.cfg.StrictKeys || e.cfg.KeyConcurrency > 0 }
 

@@ -97,14 +97,15 @@ func isFull(err error) bool {
 // from undoing the work of a handler that ends well after its timeout.
 func (f *failureJobs) awaitsLateSuccess(ctx context.Context) (func(queue.Callback) bool, error) {
 	var running []int64
-	var resolving bool
+	var unsure bool
 	err := f.loop.call(ctx, func() {
+		unsure = f.resolving.Load() > 0
 		if f.live() {
 			running = f.controller.MaySucceedLate(f.loop.now())
+			unsure = unsure || f.controller.AwaitsWorkers()
 		}
-		resolving = f.resolving.Load() > 0
 	})
-	return func(c queue.Callback) bool { return resolving || slices.Contains(running, c.StoreSeq) }, err
+	return func(c queue.Callback) bool { return unsure || slices.Contains(running, c.StoreSeq) }, err
 }
 
 // catchUp stores the failure jobs that the queue has asked for, except those that must wait. That of the
