@@ -5,7 +5,7 @@
 // addStep, and a promise with addPromise.
 //
 //	go test ./test/promises -short                             # the sample of make test
-//	go test ./test/promises -run /memory -scripts 2000 -open   # a survey; -promise REGEXP narrows it
+//	go test ./test/promises -run /memory -scripts 2000         # a survey; -promise REGEXP narrows it
 //	go test ./test/promises -run /postgres -scripts 10         # with the outbox
 //	go test ./test/promises -run /memory -seed 17 -v           # one script, printed whole
 package promises

@@ -23,7 +23,6 @@ var (
 	duration    = flag.Duration("duration", 0, "how long to play scripts on each queue, instead of its sample")
 	focus       = flag.String("promise", "", "check only the promises that match this regular expression")
 	examples    = flag.Int("examples", 1, "how many scripts to shorten and print for each broken promise")
-	withOpen    = flag.Bool("open", false, "also check the promises that are still open")
 )
 
 func TestMain(m *testing.M) { os.Exit(postgrestest.Main(m)) }
@@ -104,8 +103,7 @@ func (s *survey) add(seed uint64) {
 		s.t.Logf("seed %d:\n%s", seed, o.diary)
 	}
 	for _, sentence := range slices.Sorted(maps.Keys(o.broken)) {
-		excused := slices.Contains(open, sentence) && !*withOpen
-		if excused || !regexp.MustCompile(*focus).MatchString(sentence) {
+		if !regexp.MustCompile(*focus).MatchString(sentence) {
 			continue
 		}
 		s.broken[sentence]++
