@@ -413,7 +413,7 @@ test("a captured batch is cancelled with its final step", async () => {
 
 test("cancelling a captured job that has succeeded cancels its batches and theirs", async () => {
   const { app, square, total } = album();
-  const nest: Task<number, void> = app.task("nest", async (depth: number) => {
+  const nest: Task<number> = app.task("nest", async (depth: number) => {
     await (depth ? nest.batch([depth - 1], { key: "acme", then: total.prepare("x") }) : square.submit(3));
   });
   using jobs = capture(app);
