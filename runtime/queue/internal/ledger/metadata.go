@@ -21,7 +21,7 @@ func StoredMetadata(key string, value []byte, intact bool) queue.Metadata {
 
 // MetadataList returns the answer of ListMetadata, from that of the store.
 func MetadataList(found []queue.Metadata, err error) ([]queue.Metadata, error) {
-	if err != nil {
+	if err != nil || len(found) == 0 {
 		return nil, err
 	}
 	var damaged []string
