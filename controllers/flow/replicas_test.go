@@ -40,7 +40,7 @@ func producerPod(name string, ready bool) corev1.Pod {
 }
 
 func standby(pod string) *protocolv1.FlowStats {
-	return &protocolv1.FlowStats{PodUid: pod + "-uid", State: runtimeconfig.StateStandby, QueueAvailable: true, Shared: true}
+	return &protocolv1.FlowStats{Level: protocol.Level, PodUid: pod + "-uid", State: runtimeconfig.StateStandby, QueueAvailable: true, Shared: true}
 }
 
 // replicated is a flow with three producers, of which the second has the queue.
@@ -201,13 +201,13 @@ func TestATakeoverIsQuiet(t *testing.T) {
 	if after.Producer.ActivePod != "p-1" {
 		t.Errorf("%+v", after.Producer)
 	}
-	o.reporting(&protocolv1.FlowStats{PodUid: "p-2-uid", State: "Loading", QueueAvailable: true, Shared: true})
+	o.reporting(&protocolv1.FlowStats{Level: protocol.Level, PodUid: "p-2-uid", State: "Loading", QueueAvailable: true, Shared: true})
 	o.choosePod()
 	after, _ = makeStatus(o, plan{}, applied{})
 	if note := takeoverNote(before, &after); note != "" {
 		t.Errorf("before the load has ended: %q", note)
 	}
-	o.reporting(&protocolv1.FlowStats{PodUid: "p-2-uid", State: "Running", QueueAvailable: true, Epoch: 5, Shared: true})
+	o.reporting(&protocolv1.FlowStats{Level: protocol.Level, PodUid: "p-2-uid", State: "Running", QueueAvailable: true, Epoch: 5, Shared: true})
 	o.choosePod()
 	after, _ = makeStatus(o, plan{}, applied{})
 	if note := takeoverNote(before, &after); !strings.Contains(note, "p-2 took the queue over from p-1") {
