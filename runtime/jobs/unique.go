@@ -113,6 +113,10 @@ func (s Service) mergeOrStore(ctx context.Context, r Request, e *Entry, schedule
 		merged.Plan.replaced = &replaced.JobInfo
 	}
 	s.store(ctx, &r, []*Entry{&merged})
+	// The write's answer was lost, and its repeat has found the merged job, which may have started since.
+	if mergedAlready := merged.Err == nil && merged.Stored.StoreSeq > waiting.StoreSeq; mergedAlready {
+		merged.Stored.Verdict = protocol.StoredNew
+	}
 	startedMeanwhile := merged.Known() && merged.Stored.Verdict != protocol.StoredNew
 	if startedMeanwhile || merged.Plan.outdated(merged.Stored, merged.Err) {
 		merged.Acknowledge()

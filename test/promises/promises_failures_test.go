@@ -12,8 +12,9 @@ import (
 // hangGrace is how long after its timeout a handler keeps its failure job waiting.
 const hangGrace = time.Minute
 
-// related reports whether two runs belong to one job, or to one unique name.
-func related(a, b *run) bool { return a.job == b.job || a.sharesName(b.call) }
+// related reports whether two runs belong to one job, or to one unique name. A replacement shares only
+// the id with the job that it replaces: it has its own arguments, and may itself run beside a hung handler.
+func related(a, b *run) bool { return a.call == b.call || a.sharesName(b.call) }
 
 // hungAt reports whether a handler had run for so long at a time that nothing waited for it any more.
 func (r *run) hungAt(at time.Time) bool {

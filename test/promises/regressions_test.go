@@ -10,13 +10,21 @@ import (
 func TestScriptsThatHaveFoundFaults(t *testing.T) {
 	call := func(o options) step { return step{verb: "call", options: [3]options{o}} }
 	passTimeout, restart := step{verb: "wait", choice: 1}, step{verb: "restart"}
-	for name, steps := range map[string][]step{
-		"a failure job waits for a late handler after a restart": {call(options{task: taskCharge}), passTimeout, restart, restart},
-		"so does that of a unique job":                           {call(options{task: taskCharge, unique: "article"}), passTimeout, restart},
+	unique := options{task: taskCharge, unique: "article"}
+	for name, s := range map[string]script{
+		"a failure job waits for a late handler after a restart": {
+			maxAttempts: 1, steps: []step{call(options{task: taskCharge}), passTimeout, restart, restart},
+		},
+		"so does that of a unique job": {
+			maxAttempts: 1, steps: []step{call(unique), passTimeout, restart},
+		},
+		"a merge whose answer is lost makes one job": {
+			maxAttempts: 3, steps: []step{call(unique), {verb: "fail"}, {verb: "lose an answer"}, call(unique), {verb: "fail"}},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Synctest(t, func(t *testing.T) {
-				o := play(t, prepareMemory(t), script{maxAttempts: 1, steps: steps})
+				o := play(t, prepareMemory(t), s)
 				if o.unchecked || len(o.broken) > 0 {
 					t.Errorf("unchecked: %t, broken: %v\n%s", o.unchecked, o.broken, o.diary)
 				}
