@@ -71,7 +71,7 @@ func TestLargestPayloadRuns(t *testing.T) {
 		p.work()
 		p.until("the job ran and the format is reported", func() bool {
 			s := p.operator.stats()
-			return s.GetConfirmedTotal() == 1 && s.GetQueueFormat() == 6
+			return s.GetConfirmedTotal() == 1 && s.GetQueueFormat() == 7
 		})
 	})
 }

@@ -240,6 +240,6 @@ func TestAPlainQueueRefusesTaskLimitsByName(t *testing.T) {
 			t.Errorf("got %+v, want a refusal that names the task", stats)
 		}
 		_, err := book.Submit(t.Context(), p, booking{}, workpulling.JobOptions{UniqueName: "a"})
-		wantErrorText(t, err, workpulling.ErrUnsupported, "UniqueName")
+		wantErrorText(t, err, workpulling.ErrUnsupported, "does not support unique jobs")
 	})
 }
