@@ -191,7 +191,7 @@ func (m *model) checkEnd(ctx context.Context) {
 		}
 	}
 	if left, err := m.q.ListMetadata(ctx, firstIntentKey, lastIntentKey, 1); err != nil || len(left) > 0 {
-		m.t.Errorf("an intent is left: %q; error %v", left, err)
+		m.t.Errorf("an intent is left: %v; error %v", left, err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -125,6 +126,7 @@ func TestCancellingAParentStopsItsBatches(t *testing.T) {
 				if stopped != c.stopped || got != c.cancelled {
 					f.t.Errorf("stopped %+v and cancelled %q, want %+v and %q", stopped, got, c.stopped, c.cancelled)
 				}
+				synctest.Wait() // the answer does not wait for the removal of an order that has been carried out
 				if orders, _ := f.q.ListMetadata(f.t.Context(), firstStopKey, lastStopKey, 1); len(orders) > 0 {
 					f.t.Errorf("the order %s is left", orders[0].Key)
 				}

@@ -36,10 +36,12 @@ func (s Service) CancelOwn(ctx context.Context, reason, id string) error {
 		return nil
 	case !isForbidden(err):
 		return err
-	case s.Caller.CheckChosenID(id) != nil: // no submission could show the caller that this id exists
-		return nil
 	}
-	return errNotOwn
+	// Otherwise no submission could show the caller that this id exists.
+	if mayChooseID := s.Caller.CheckChosenID(id) == nil; mayChooseID {
+		return errNotOwn
+	}
+	return nil
 }
 
 // ReplaceOwn is Replace, but another owner's job is protocol.ErrInvalid.

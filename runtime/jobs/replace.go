@@ -126,7 +126,8 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job, onlySequ
 		r.Place = cmp.Or(old.Schedule.Place, old.StoreSeq)
 	}
 	plan := ReplacementPlan{Replaces: r, found: old.StoreSeq, replaced: &old.JobInfo}
-	return plan, s.keepUniqueName(ctx, &plan, job, old)
+	err = s.keepUniqueName(ctx, &plan, job, old)
+	return plan, err
 }
 
 // endFailureJobs follows a replacement that is stored. It cannot come first, because a refused one must change

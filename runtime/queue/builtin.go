@@ -9,7 +9,7 @@ import (
 // ignore what later releases add to a write.
 type BuiltIn struct{}
 
-func (BuiltIn) builtIn() {}
+func (BuiltIn) builtIn() {} //nolint:unused // only FeatureQueue's method set needs it
 
 // featureImitation has methods that only job features need, and that have not changed since release 0.8.
 type featureImitation interface {

@@ -21,6 +21,7 @@ func BenchmarkOneAttempt(b *testing.B) {
 }
 
 func benchAttempts(b *testing.B, slots, attempts int) {
+	b.Helper()
 	producer, err := workpulling.NewProducer(workpulling.ProducerOptions{Queue: workpulling.Local(b.TempDir())})
 	if err != nil {
 		b.Fatal(err)

@@ -60,8 +60,7 @@ func prepareMemory(*testing.T) store {
 }
 
 func prepareLocal(t *testing.T) store {
-	dir, err := os.MkdirTemp(t.TempDir(), "")
-	must(t, err)
+	dir := t.TempDir()
 	open := func(ctx context.Context) (queue.FeatureQueue, error) {
 		return local.Open(ctx, local.Options{Dir: dir, FlowUID: flowName, DeduplicationWindow: idWindow})
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobs"
 )
@@ -76,11 +75,11 @@ func (w *world) fanOut(ctx context.Context, b *batch) {
 		return c.acknowledged != 0
 	}
 	for _, member := range b.members {
-		if !send("member", jobs.Request{Submission: batches.Submission{Name: b.name, FanOut: true, StepFollows: true}}, member) {
+		if !send("member", jobs.Request{Name: b.name, FanOut: true, StepFollows: true}, member) {
 			return
 		}
 	}
-	send("final step", jobs.Request{Submission: batches.Submission{Name: b.name, Listed: new(int64(len(b.members)))}, FinalStep: true}, b.step)
+	send("final step", jobs.Request{Name: b.name, Listed: new(int64(len(b.members))), FinalStep: true}, b.step)
 }
 
 // completeFanOuts repeats those that have stopped half way, as a parent's retry does.

@@ -137,15 +137,18 @@ func checkCommand() *cobra.Command {
 		}
 		progress := newProgress(cmd, "Checking")
 		verify := func(s queue.Snapshot) error {
-			err := backup.Verify(progress.track(s))
-			if err == nil && progress.counts.Damaged > 0 {
-				err = fmt.Errorf("the queue has damaged jobs: %s; drop them and submit them again under new ids", progress.counts)
-			} else if err == nil && progress.counts.DamagedMetadata > 0 {
-				err = fmt.Errorf("the queue has damaged records: %s; start or restart the flow's producer, which repairs what it can, and then read its status", progress.counts)
-			} else if err == nil && progress.counts.DamagedResults > 0 {
-				err = fmt.Errorf("the queue has damaged results, which go when their retention ends: %s", progress.counts)
+			if err := backup.Verify(progress.track(s)); err != nil {
+				return err
 			}
-			return err
+			switch {
+			case progress.counts.Damaged > 0:
+				return fmt.Errorf("the queue has damaged jobs: %s; drop them and submit them again under new ids", progress.counts)
+			case progress.counts.DamagedMetadata > 0:
+				return fmt.Errorf("the queue has damaged records: %s; start or restart the flow's producer, which repairs what it can, and then read its status", progress.counts)
+			case progress.counts.DamagedResults > 0:
+				return fmt.Errorf("the queue has damaged results, which go when their retention ends: %s", progress.counts)
+			}
+			return nil
 		}
 		if *flow != "" {
 			return progress.finish("The queue is intact", target.with(cmd, *flow, func(ctx context.Context, q flowQueue) error {

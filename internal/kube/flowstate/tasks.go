@@ -34,11 +34,12 @@ func describeLimits(t *protocolv1.LimitedTask) string {
 	if t.Suspended {
 		limits = append(limits, "suspended")
 	}
-	if t.Per != "" {
+	switch {
+	case t.Per != "":
 		limits = append(limits, fmt.Sprintf("%d at a time per %.100s", t.Concurrency, t.Per))
-	} else if t.PerDiffers {
+	case t.PerDiffers:
 		limits = append(limits, fmt.Sprintf("%d at a time in all while the workers' per differ", t.Concurrency))
-	} else if t.Concurrency > 0 {
+	case t.Concurrency > 0:
 		limits = append(limits, fmt.Sprintf("%d at a time", t.Concurrency))
 	}
 	if t.StartsPerSecond > 0 {

@@ -135,7 +135,7 @@ func TestImportReplacesMetadataOnlyWhenItCommits(t *testing.T) {
 		t.Fatalf("error %v", err)
 	}
 	if got, err := q.ListMetadata(t.Context(), "", "z", 3); err != nil || len(got) != 2 {
-		t.Errorf("after an abandoned import: %q, error %v", got, err)
+		t.Errorf("after an abandoned import: %v, error %v", got, err)
 	}
 	must(t, q.Import(t.Context(), snapshotWithMetadata(keys...), func() error {
 		return q.WriteMetadata(t.Context(), epoch, metadataOf("meanwhile"), nil)

@@ -140,7 +140,7 @@ func (f *flow) leavesNothing() {
 	jobs, err := f.producer.ListJobs(f.Context(), endpoint.JobQuery{State: queue.StatusStored})
 	f.must(err)
 	if len(orphans)+len(records)+len(jobs.Jobs) > 0 {
-		f.Errorf("left: orphans %v, records %s, jobs %v", orphans, records, jobs.Jobs)
+		f.Errorf("left: orphans %v, records %v, jobs %v", orphans, records, jobs.Jobs)
 	}
 }
 
