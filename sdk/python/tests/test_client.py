@@ -147,7 +147,10 @@ def test_batch_results_follow_the_pages():
     pages = [
         {"items": [{"id": "a", "state": "confirmed", "result": "1", "contentType": "application/json"}], "next": 1},
         {"items": [], "next": 5},
-        {"items": [{"id": state, "state": state} for state in ("stored", "unknown", "cancelled", "dropped")]},
+        {
+            "items": [{"id": state, "state": state} for state in ("stored", "unknown", "cancelled", "dropped")],
+            "total": 5,
+        },
     ]
 
     async def collect(client):

@@ -154,7 +154,7 @@ def test_a_replacement_under_a_full_id_replaces_that_job(also_captured, in_batch
     batch = later.batch(["a"], then=bind.prepare("title")) if in_batch else None
     if batch is None:
         later.submit("a")
-    [first] = app.client.jobs(key=key)
+    [first] = app.client.jobs(key=key, type="read")
     correction = read.options(id=first.id, replace=True)
     if batch is not None:
         with pytest.raises(InvalidRequest, match="keeps its batch"):
@@ -215,7 +215,7 @@ def test_a_cancelled_member_holds_the_final_step(also_captured):
     batch = read.options(delay=3600, key="cancelled").batch(["a"], then=bind.prepare("title"))
     final_step = bind.job(final_step_of(batch))
     assert (final_step.status().phase, batch.counts()) == ("scheduled", BatchCounts(1, 1, 0, 0, 0))
-    [member] = app.client.jobs(key="cancelled")
+    [member] = app.client.jobs(key="cancelled", type="read")
     assert app.client.job(member.id).cancel()
     with pytest.raises(NotFinished):
         final_step.wait(0.2)
