@@ -167,7 +167,11 @@ test("a timeout ends a submission that has no answer, no connection or no room",
 });
 
 test("a batch is filled, closed and read", async (t) => {
-  const page = (next: number | undefined, ...items: object[]): Answer => [200, {}, JSON.stringify({ items, next })];
+  const page = (next: number | undefined, ...items: object[]): Answer => [
+    200,
+    {},
+    JSON.stringify({ items, next, total: 6 }),
+  ];
   const failures = ["dead-lettered", "cancelled", "stored", "unknown"].map((state) => ({ id: state, state }));
   const { url, requests } = await intake(t, [
     [201, {}, '{"id": "a"}'],

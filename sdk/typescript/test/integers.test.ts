@@ -30,7 +30,7 @@ test("a deeply nested payload with a long integer is read", () => {
 
 test("a result with an inexact integer is unavailable, alone and in a batch", async (t) => {
   const result = '{"id": 1234567890123456789}';
-  const page = { items: [{ id: "a", state: "confirmed", result, contentType: JSON_TYPE }] };
+  const page = { items: [{ id: "a", state: "confirmed", result, contentType: JSON_TYPE }], total: 1 };
   const answers: Answer[] = [result, JSON.stringify(page)].map((body) => [200, { "content-type": JSON_TYPE }, body]);
   const client = new Client("f", { url: (await intake(t, answers)).url });
   const unavailable = /ResultUnavailable: the job a has succeeded.*2 \*\* 53/;
