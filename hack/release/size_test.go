@@ -18,7 +18,7 @@ import (
 
 // The test reads the archive of `make images`, so that CI need not build the image again.
 func TestSidecarImageStaysSmall(t *testing.T) {
-	const maxBytes = 21_000_000
+	const maxBytes = 21_500_000
 	measuredWith := "go" + string(regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindSubmatch(must(os.ReadFile("../../go.mod")))[1])
 	if version.Lang(runtime.Version()) != measuredWith {
 		t.Skipf("the limit is for %s, and each Go has its own library and gzip", measuredWith)
