@@ -39,21 +39,6 @@ var metadata = []scenario{
 			clear(values[1])
 		})
 	}},
-	{"a damaged value stays so through an import and an export, until it is written", func(f *fixture) {
-		f.features()
-		all := []queue.Metadata{{Key: "a", Damaged: true}, entry("b", "intact")}
-		f.fails("importing", f.restore(contents{Cursor: 1, Metadata: all}, nil), nil)
-		f.reopen()
-		values, err := f.features().ReadMetadata(f.Context(), []string{"a", "b", "c"})
-		damaged, _ := queue.DamagedKeys(err)
-		f.equal("read", []any{values, damaged}, []any{[][]byte{nil, all[1].Value, nil}, []string{"a"}})
-		listed, err := f.features().ListMetadata(f.Context(), "", "z", 2)
-		damaged, _ = queue.DamagedKeys(err)
-		f.equal("listed", []any{listed, damaged}, []any{all, []string{"a"}})
-		f.equal("exported", f.export(nil).Metadata, all)
-		f.writeMetadata(entry("a", "new"))
-		f.equal("after a write", f.listMetadata("", "b", 2), []queue.Metadata{entry("a", "new")})
-	}},
 	{"a list is in the order of the bytes, between its bounds", func(f *fixture) {
 		all := []queue.Metadata{entry("B", "1"), entry("a", "2"), entry("a b", "3"), entry("a/1", "4"), entry("ab", "5"), entry("ä", "6")}
 		f.writeMetadata(all[5], all[1], entry("a/0", "x"), entry("a/1", "old"))
@@ -94,6 +79,21 @@ var metadata = []scenario{
 }
 
 var metadataSnapshots = []scenario{
+	{"a damaged value stays so through an import and an export, until it is written", func(f *fixture) {
+		f.features()
+		all := []queue.Metadata{{Key: "a", Damaged: true}, entry("b", "intact")}
+		f.fails("importing", f.restore(contents{Cursor: 1, Metadata: all}, nil), nil)
+		f.reopen()
+		values, err := f.features().ReadMetadata(f.Context(), []string{"a", "b", "c"})
+		damaged, _ := queue.DamagedKeys(err)
+		f.equal("read", []any{values, damaged}, []any{[][]byte{nil, all[1].Value, nil}, []string{"a"}})
+		listed, err := f.features().ListMetadata(f.Context(), "", "z", 2)
+		damaged, _ = queue.DamagedKeys(err)
+		f.equal("listed", []any{listed, damaged}, []any{all, []string{"a"}})
+		f.equal("exported", f.export(nil).Metadata, all)
+		f.writeMetadata(entry("a", "new"))
+		f.equal("after a write", f.listMetadata("", "b", 2), []queue.Metadata{entry("a", "new")})
+	}},
 	{"an import has all of the exported metadata or none", func(f *fixture) {
 		f.store("job")
 		all := []queue.Metadata{entry("B", "1"), entry("a", strings.Repeat("\xff", 5000)), entry("a\x00", "3"), entry("ä", "4")}
