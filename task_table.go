@@ -73,8 +73,7 @@ func (t *taskTable) awaitLimits(task string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.announce(t.table)
-	return RetryAfter(time.Second, fmt.Errorf("the producer does not apply the Concurrency, Rate, OnFailure or Attempts of task %q yet; "+
-		"if that lasts, the flow's producer or this pod's sidecar is older than 0.8, so upgrade them", task))
+	return RetryAfter(time.Second, fmt.Errorf("the producer does not apply the Concurrency, Rate, OnFailure or Attempts of task %q yet", task))
 }
 
 // warnOfRepeats reports that a task with one attempt runs without the producer's record of its starts.

@@ -36,7 +36,7 @@ func TestOnlyLimitedJobsOfALimitedTaskRun(t *testing.T) {
 
 	held := runHandler(t.Context(), handler, jobOfTask("locate"), producerView{tasks: tasks})
 	equal(t, []any{held.Outcome, held.RetryAfter}, []any{protocol.Delayed, time.Second})
-	contains(t, held.Reason, "older than 0.8")
+	contains(t, held.Reason, "does not apply")
 	equal(t, *announced, []string{table, table})
 }
 

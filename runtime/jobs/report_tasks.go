@@ -1,17 +1,13 @@
 package jobs
 
 import (
-	"slices"
-
 	"github.com/workpulling/workpulling/runtime/delivery"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 // reportTasks adds to a report what the workers declare of their tasks, and which are suspended.
 func reportTasks(out *protocolv1.FlowStats, s delivery.Stats) {
 	declared := s.DeclaredTasks
-	out.AppliesTasks = slices.ContainsFunc(declared.All(), protocol.Task.NeedsProducer)
 	for _, t := range s.LimitedTasks {
 		task := &protocolv1.LimitedTask{
 			Name: t.Name, Concurrency: int32(t.Concurrency), Per: t.Per, StartsPerSecond: t.StartsPerSecond,

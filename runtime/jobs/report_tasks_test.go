@@ -11,22 +11,18 @@ import (
 )
 
 func TestAReportNamesASuspendedTaskThatNoWorkerHas(t *testing.T) {
-	type facts struct {
-		Suggestion string
-		Applies    bool
-	}
 	for name, c := range map[string]struct {
 		declared *protocol.TaskTable
-		want     facts
+		want     string
 	}{
 		"none announced": {},
-		"declared":       {declared: &protocol.TaskTable{Tasks: []protocol.Task{{Name: "mail", OnFailure: "x"}}}, want: facts{Applies: true}},
-		"misspelt":       {declared: &protocol.TaskTable{Tasks: []protocol.Task{{Name: "mails"}}}, want: facts{Suggestion: `you may mean "mails"`}},
+		"declared":       {declared: &protocol.TaskTable{Tasks: []protocol.Task{{Name: "mail"}}}},
+		"misspelt":       {declared: &protocol.TaskTable{Tasks: []protocol.Task{{Name: "mails"}}}, want: `you may mean "mails"`},
 		"other types":    {declared: &protocol.TaskTable{Others: true}},
 	} {
 		var report protocolv1.FlowStats
 		reportTasks(&report, delivery.Stats{DeclaredTasks: c.declared, LimitedTasks: []delivery.LimitedTask{{Name: "mail", Suspended: true}}})
-		if diff := cmp.Diff(c.want, facts{report.LimitedTasks[0].Suggestion, report.AppliesTasks}); diff != "" {
+		if diff := cmp.Diff(c.want, report.LimitedTasks[0].Suggestion); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}

@@ -45,7 +45,6 @@ func TestPostgreSQLOutboxOfAnApp(t *testing.T) {
 		"IsSharedByFlows":                   outboxIsSharedByFlows,
 		"MovesWhileItIsRead":                outboxMovesWhileItIsRead,
 		"PrefersATableThatWasNotMoved":      outboxPrefersATableThatWasNotMoved,
-		"NeedsAProducerThatKnowsTheApp":     outboxNeedsAProducerThatKnowsTheApp,
 		"WaitsInTheServer":                  outboxWaitsInTheServer,
 		"IsMissedByItsFlow":                 outboxIsMissedByItsFlow,
 		"HasSQLForAnyName":                  outboxHasSQLForAnyName,
@@ -272,20 +271,6 @@ func outboxPrefersATableThatWasNotMoved(t *testing.T, server *postgreSQL) {
 	b.checkPayloads("old")
 	b.until("a warning", func() bool { return strings.Contains(b.status().GetUnappliedCause(), "exists too") })
 	b.awaitText("SELECT count(*)::text FROM workpulling_outbox.flows", "0")
-}
-
-func outboxNeedsAProducerThatKnowsTheApp(t *testing.T, server *postgreSQL) {
-	b := newAppBed(t, server, false, outbox.SQL("", ""))
-	b.configure(func(d *runtimeconfig.Producer) { d.Sources[0].Outbox = false }) // which gives the grant of 0.7
-	b.insert("a", "new", "", nil)
-	b.exec("INSERT INTO " + outbox.DefaultTable + " (payload) VALUES ('old')")
-	b.startAll()
-	b.until("the cause", func() bool { return strings.Contains(b.status().GetSetAsideMessage(), "needs a producer of 0.8") })
-	b.until("a warning", func() bool { return strings.Contains(b.status().GetUnappliedCause(), "older than 0.8") })
-	b.checkPayloads("old")
-	b.awaitText("SELECT count(*)::text FROM workpulling_outbox.flows", "0")
-	b.configure(func(d *runtimeconfig.Producer) { d.Sources[0].Outbox = true })
-	b.checkPayloads("old", "new")
 }
 
 func outboxWaitsInTheServer(t *testing.T, server *postgreSQL) {

@@ -221,8 +221,6 @@ func (r *reader) checkRow(m source.Message, shared bool) error {
 		return fmt.Errorf("it is meant for the flow %.40q, which is not registered for this table; give that flow a JobSource, and the table its registry with \"workpulling outbox FLOW --sql\"", flow)
 	case flow == "" && shared:
 		return fmt.Errorf("it names no flow, and %s lists several; give it the attribute %s, or delete the flows that are gone from that table", r.registry, flowAttribute)
-	case m.Attributes[idAttribute] != "" && !r.settings.App:
-		return fmt.Errorf("it has the attribute %s, which needs a producer of 0.8 or later; update the flow's producers", idAttribute)
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func (r *reader) checkLocation(ctx context.Context) error {
 
 // register lets the SDKs insert rows for the flow. It needs the right to insert only for a missing name.
 func (r *reader) register(ctx context.Context) error {
-	if r.registry == "" || !r.settings.App {
+	if r.registry == "" {
 		return nil
 	}
 	var registered bool
@@ -184,7 +184,7 @@ func (r *reader) register(ctx context.Context) error {
 
 // recordLevel lets the SDKs insert the rows that need the level of this source and its producer.
 func (r *reader) recordLevel(ctx context.Context) error {
-	if !r.mayRecordLevel || !r.settings.App || r.settings.Level == 0 {
+	if !r.mayRecordLevel || r.settings.Level == 0 {
 		return nil
 	}
 	_, err := r.pool.Exec(ctx, r.sql(insertLevel), r.flow, r.settings.Level)
@@ -199,8 +199,6 @@ func (r *reader) warning() source.Trouble {
 			Cause:  "it reads " + r.table + ", and not " + DefaultTable + ", which exists too",
 			Remedy: "drop the first once it is empty and no app of 0.7 inserts there",
 		}
-	case r.registry != "" && !r.settings.App:
-		return source.Trouble{Cause: "the flow's producer is older than 0.8, so it cannot take the jobs of newer SDKs", Remedy: "update the flow's producers"}
 	case r.levels != "" && !r.mayRecordLevel:
 		return source.Trouble{
 			Cause:  "it cannot write to " + r.levels + ", so the SDKs cannot cancel or replace jobs in transactions",

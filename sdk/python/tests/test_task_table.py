@@ -182,7 +182,7 @@ def test_a_job_that_the_producer_does_not_limit_is_delayed(sidecar, caplog, opti
         for _ in range(2):
             response = post(app, headers=JOB | {"ce-type": "a", "workpulling-job-url": f"{attempt.url}/job"})
             assert (response.status_code, response.headers["retry-after"]) == (503, str(seconds))
-            assert "older than 0.8" in response.headers["workpulling-reason"]
+            assert "does not apply" in response.headers["workpulling-reason"]
     assert (attempt.paths, attempt.bodies) == (["/job/tasks"] * 2, sidecar.bodies * 2)
     assert (ran, len(caplog.messages)) == ([], seconds // 5)
     assert post(app, headers=JOB | {"ce-type": "a", "workpulling-limited": "true"}).status_code == 204

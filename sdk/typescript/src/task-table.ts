@@ -29,9 +29,7 @@ const ANSWER_SECONDS = 5;
 const MAX_COUNT = 2 ** 31 - 1;
 const RATE = /^(\d+(?:\.\d+)?)\/(s|sec|second|m|min|minute|h|hour|d|day)$/;
 const SECONDS_BY_INITIAL: Partial<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86400 };
-const NOT_APPLIED =
-  "the flow does not apply the task's concurrency, rate, failure task or single attempt; " +
-  "if this lasts, its producer or this pod's sidecar may be older than 0.8, so upgrade them";
+const NOT_APPLIED = "the flow does not apply the task's concurrency, rate, failure task or single attempt yet";
 
 const needsProducer = ({ concurrency, startsPerSecond, onFailure }: Declaration = {}): boolean =>
   (concurrency ?? startsPerSecond ?? onFailure) !== undefined;
@@ -165,7 +163,7 @@ export class Announcer {
       this.isDue = true;
       throw new ConfigurationError(`the sidecar refuses the tasks: ${answer.body.toString().trim()}`);
     }
-    return answer.status === 204 || this.#failed(`it answered ${answer.status}, and may be older than 0.8`);
+    return answer.status === 204 || this.#failed(`it answered ${answer.status}`);
   }
 
   #failed(failure: string): false {

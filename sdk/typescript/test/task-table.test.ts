@@ -178,7 +178,7 @@ for (const status of [204, 405, 400, 0]) {
       for (let i = 0; i < 2; i++) {
         const { status: answered, headers } = await post({ "ce-type": "a", "workpulling-job-url": `${url}/job` }, "{}");
         assert.deepEqual([answered, headers.get("retry-after")], [503, status === 204 ? "1" : "5"]);
-        assert.match(headers.get("workpulling-reason") ?? "", /older than 0.8/);
+        assert.match(headers.get("workpulling-reason") ?? "", /does not apply/);
       }
       assert.deepEqual(
         requests.map(({ path }) => path),

@@ -26,10 +26,7 @@ _ANSWER_SECONDS = 5
 _MAX_COUNT = 2**31 - 1
 _RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?)/(s|sec|second|m|min|minute|h|hour|d|day)")
 _SECONDS_BY_INITIAL = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-_NOT_APPLIED = (
-    "the flow does not apply the task's concurrency, rate, failure task or single attempt; "
-    "if this lasts, its producer or this pod's sidecar may be older than 0.8, so upgrade them"
-)
+_NOT_APPLIED = "the flow does not apply the task's concurrency, rate, failure task or single attempt yet"
 _MAY_REPEAT = (
     "a job of task %s can start again after a crash, although it has attempts=1, "
     "because its producer or this pod's sidecar is older than 0.9; upgrade them"
@@ -132,7 +129,7 @@ class Announcer:
         if status == http.HTTPStatus.BAD_REQUEST:
             self.is_due = True
             raise ConfigurationError(f"the sidecar refuses the tasks: {body.decode(errors='replace').strip()}")
-        return status == http.HTTPStatus.NO_CONTENT or self._failed(f"it answered {status}, and may be older than 0.8")
+        return status == http.HTTPStatus.NO_CONTENT or self._failed(f"it answered {status}")
 
     def _failed(self, failure: str) -> bool:
         holds_jobs = any(declaration.needs_producer for declaration in (self._tasks() or {}).values())
