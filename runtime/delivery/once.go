@@ -23,8 +23,8 @@ type onceGuard struct {
 	spent   []*job     // taken from the backlog, for the settler to end
 }
 
-// reasonMayHaveRun is the reason of a dead letter whose one start no worker has accounted for.
-const reasonMayHaveRun = "the job may have started, and its task has one attempt"
+// reasonMayHaveRun begins the reason of a dead letter whose handler has not said how its one start ended.
+const reasonMayHaveRun = "the job may have done its work, and its task has one attempt"
 
 // applies reports whether the workers have declared one attempt for the job's task.
 func (g *onceGuard) applies(j *job) bool { return g.table.attemptsOf(j) == 1 }

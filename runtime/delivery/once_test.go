@@ -110,6 +110,15 @@ func TestAWorkerThatHasNotAnnouncedItsTasksLeavesARecordedStart(t *testing.T) {
 	w.same("the dead letter", []string{w.inspect("1").Status, w.inspect("1").Reason}, []string{queue.StatusDeadLettered, reasonMayHaveRun})
 }
 
+func TestTheDeadLetterOfACrashSaysThatTheWorkMayBeDone(t *testing.T) {
+	w := newWorld(t, nil)
+	a := w.taskWorker("a", charge)
+	w.producer(10).submit(taskJob("1", "charge", "1"))
+	a.answer("1", HandlerDone{Outcome: protocol.Nacked, Reason: "the connection to the handler broke", Interrupted: true})
+	w.advance(time.Minute)
+	w.same("the reason", w.inspect("1").Reason, reasonMayHaveRun+": the connection to the handler broke")
+}
+
 func TestALostWorkerCountsAgainstATasksAttempts(t *testing.T) {
 	w := newWorld(t, nil)
 	w.producer(10).submit(taskJob("1", "charge", "1"))

@@ -29,6 +29,7 @@ var wrapper = anyOf(
 	`the worker's drain cut the job off`,
 	`the job was handed back during its worker's drain`,
 	`the handler asked for a new worker, which uses an attempt`,
+	`the job may have done its work, and its task has one attempt`,
 )
 
 // symptom is a reason that the sidecar, the producer, the launcher or an SDK has worded.
@@ -47,7 +48,6 @@ var symptom = anyOf(
 	`a header of the job cannot be sent`,
 	`the sidecar stopped while the handler was running`,
 	`the cancellation was forced`,
-	`the job may have started, and its task has one attempt`,
 	`the worker(?:'s process)? was lost(?: while it ran the job| before it reported whether the job had started)?`,
 	`the worker (?:refused the delivery|cannot write its running set|has no process ready for the job)`,
 	`the job expired (?:before it started|before its retry|while it waited, and may have started before)`,
