@@ -207,7 +207,7 @@ func line(s Status) string {
 	if s.Counted {
 		text += ", " + counts(s)
 	}
-	parts := []string{text, textenc.Printable(cmp.Or(s.Message, s.loadProgress)), textenc.Printable(s.Stall), textenc.Printable(s.CallbackFailure)}
+	parts := []string{text, textenc.Printable(cmp.Or(s.Message, s.progress)), textenc.Printable(s.Stall), textenc.Printable(s.CallbackFailure)}
 	for _, source := range s.Sources {
 		parts = append(parts, source.String())
 	}

@@ -71,8 +71,8 @@ type Status struct {
 	quiet  bool  // nothing is on its way to the queue
 	// onlySchedules is set if nothing but the jobs of schedules is left to do.
 	onlySchedules     bool
-	behindDeadLetters int // of Stored
-	loadProgress      string
+	behindDeadLetters int                 // of Stored
+	progress          string              // of the load and the recovery
 	notices           []flowstate.Problem // the problems that the status line does not show
 	lasting           []flowstate.Problem // those that would be left to a person if the run ended now
 }
@@ -109,7 +109,10 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		Scheduled: stats.Jobs.Scheduled, Blocked: stats.Jobs.Blocked, Runnable: stats.Jobs.Runnable, Running: stats.Jobs.Running,
 		BlockedKeys: stats.BlockedKeys, Cancelled: stats.Cancelled,
 		cursor: stats.Cursor - int64(stats.Occurrences.Stored), onlySchedules: onlySchedules(stats),
-		quiet: stats.DirtyConfirms == 0 && !stats.FailureJobsMayFollow, behindDeadLetters: behindDeadLetters(stats), loadProgress: stats.LoadProgress,
+		quiet: stats.DirtyConfirms == 0 && !stats.FailureJobsMayFollow, behindDeadLetters: behindDeadLetters(stats), progress: stats.LoadProgress,
+	}
+	if stats.AwaitedWorkers > 0 && s.Stored > 0 {
+		s.progress = "waiting a few seconds for the workers of the last run, which may still hold jobs"
 	}
 	for _, task := range stats.LimitedTasks {
 		if task.Suspended {
@@ -147,7 +150,8 @@ func lastingProblems(flow flowstate.Flow, stats endpoint.ProducerStats, report *
 		report.IncompleteBatches = int64(stats.UnsealedBatches)
 	}
 	return slices.DeleteFunc(flow.Problems(report), func(p flowstate.Problem) bool {
-		aboutRoom := p.Severity == v1alpha1.SeverityWarning && flowstate.ConditionOf(p.Reason) == v1alpha1.ConditionQueueAvailable
+		aboutQueue := p.Severity == v1alpha1.SeverityWarning && flowstate.ConditionOf(p.Reason) == v1alpha1.ConditionQueueAvailable
+		aboutRoom := aboutQueue && p.Reason != v1alpha1.ReasonMetadataDamaged
 		aboutSchedules := onlySchedules(stats) && isAboutUnfinishedJobs(p)
 		return aboutRoom || aboutSchedules || p.Severity == v1alpha1.SeverityTransient
 	})

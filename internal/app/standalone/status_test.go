@@ -80,6 +80,7 @@ func TestTheProblemsThatAreLeftDecideTheEndOfARun(t *testing.T) {
 	}{
 		"none":                    {},
 		"a warning about room":    {stats: endpoint.ProducerStats{EvictedResults: 1}},
+		"damaged metadata":        {endpoint.ProducerStats{DamagedMetadata: 1}, "failed a checksum"},
 		"a dead letter":           {endpoint.ProducerStats{DeadLetters: 1}, "dead letter"},
 		"a held step":             {endpoint.ProducerStats{Stats: held, HeldStep: hold, HeldSteps: 1}, `job "a" was cancelled`},
 		"a step that is not sent": {endpoint.ProducerStats{UnsealedBatch: "ann|may", UnsealedBatches: 1}, `batch "ann|may" has stopped`},
