@@ -115,7 +115,8 @@ func (w *window) send() (out []protocol.FromProducer, calls []*entry) {
 			w.withdraw(e)
 			return true
 		}
-		return e.settled && (e.invalid != "" || e.needsCall())
+		expectsNoAnswer := e.invalid != "" || e.needsCall()
+		return e.settled && expectsNoAnswer
 	})
 	// The producer may refuse one job and store the next, so a strict key has one job under way. An id or a
 	// unique name is busy until the broker has forgotten its entry, which a crash would repeat after the next.
@@ -128,6 +129,7 @@ func (w *window) send() (out []protocol.FromProducer, calls []*entry) {
 		waits := w.paused || busyKeys[e.key] || busyNames[e.unique] || w.busyIDs[e.job.MessageID]
 		ready := e.needsSubmission() && !waits
 		checkDue := e.needsCheck && !e.calling && !w.paused
+		callDue := ready || checkDue
 		switch {
 		case ready && !e.needsCall():
 			if e.token = w.takeToken(); e.token == 0 {
@@ -135,7 +137,7 @@ func (w *window) send() (out []protocol.FromProducer, calls []*entry) {
 			}
 			w.byToken[e.token] = e
 			out = append(out, protocol.Produced{Session: w.session, Token: e.token, Job: e.job})
-		case (ready || checkDue) && w.session != "" && w.calling < maxCalls:
+		case callDue && w.session != "" && w.calling < maxCalls:
 			e.calling = true
 			w.calling++
 			calls = append(calls, e)

@@ -74,7 +74,8 @@ func (b *Batch) surplus() int64 {
 
 // holdsStep reports whether all members have ended, and the step needs a person.
 func (b *Batch) holdsStep() bool {
-	return b.Counts.Stored == 0 && (b.Counts.Confirmed < b.Size || b.surplus() > 0 || b.Rebuilt)
+	inDoubt := b.Counts.Confirmed < b.Size || b.surplus() > 0 || b.Rebuilt
+	return b.Counts.Stored == 0 && inDoubt
 }
 
 // awaitsStep reports whether the members have announced a final step that is not stored yet.

@@ -121,7 +121,8 @@ func (t *taskTable) merge(hasJobs func(name string) bool, hung *hungHandlers) {
 	next := &protocol.TaskTable{Others: others}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		task := byName[name]
-		if task.perDiffers || task.Per != "" && hung.lackValueOf(task.Task) {
+		valueUnknown := task.Per != "" && hung.lackValueOf(task.Task)
+		if task.perDiffers || valueUnknown {
 			t.perDiffers[name] = true
 			task.Per = "" // only a limit on the whole task keeps every worker's lock
 		}

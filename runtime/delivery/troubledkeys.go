@@ -123,7 +123,9 @@ func (h *hungHandlers) hungKey() (key protocol.KeyHash, worker string) {
 	for _, p := range h.pods {
 		ends := p.binding != nil && p.binding.reported.HangPolicy.CanForce()
 		for _, a := range p.attempts {
-			if h.jobs.backlog.Unfinished(a.Key) > handlers[a.Key] && (!ends || !h.jobs.backlog.Failing(a.Key)) {
+			othersWait := h.jobs.backlog.Unfinished(a.Key) > handlers[a.Key]
+			reportedAsFailing := ends && h.jobs.backlog.Failing(a.Key)
+			if othersWait && !reportedAsFailing {
 				return a.Key, p.worker.PodName
 			}
 		}

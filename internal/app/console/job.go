@@ -38,13 +38,7 @@ type jobPage struct {
 
 // StepWarning says what cancelling the job means for a final step, or is empty.
 func (p jobPage) StepWarning() string {
-	switch {
-	case waits.IsFinalStep(p.Job.Value.ID):
-		return jobtext.StepCancelled
-	case jobtext.Unreleased(p.Step):
-		return jobtext.MemberCancelled
-	}
-	return ""
+	return p.warningAboutStep(jobtext.StepCancelled, jobtext.MemberCancelled)
 }
 
 // BatchWarning says that cancelling the job cancels its batches, or is empty.
@@ -57,11 +51,15 @@ func (p jobPage) BatchWarning() string {
 
 // DropWarning is StepWarning for a drop.
 func (p jobPage) DropWarning() string {
+	return p.warningAboutStep(jobtext.StepDropped, jobtext.MemberDropped)
+}
+
+func (p jobPage) warningAboutStep(ofStep, ofMember string) string {
 	switch {
 	case waits.IsFinalStep(p.Job.Value.ID):
-		return jobtext.StepDropped
+		return ofStep
 	case jobtext.Unreleased(p.Step):
-		return jobtext.MemberDropped
+		return ofMember
 	}
 	return ""
 }

@@ -160,11 +160,13 @@ func (r *run) sourceStatuses(flow string) (statuses []SourceStatus) {
 
 func sourceStatusOf(flow string, s *protocolv1.SourceStatus, suspended bool) SourceStatus {
 	jobs := s.GetJobs()
-	full := jobs.GetBacklogBlocked() || jobs.GetMaxJobs() > 0 && jobs.GetUnfinished()+jobs.GetDeadLetters() >= jobs.GetMaxJobs()
+	atLimit := jobs.GetMaxJobs() > 0 && jobs.GetUnfinished()+jobs.GetDeadLetters() >= jobs.GetMaxJobs()
+	full := jobs.GetBacklogBlocked() || atLimit
+	heldByDeadLetters := full && jobs.GetDeadLetters() > 0
 	return SourceStatus{
 		Name: s.GetName(), Reason: s.GetReason(), Message: s.GetMessage(), Depth: s.Depth,
 		SetAside: s.GetSetAside(), SetAsideMessage: s.GetSetAsideMessage(), SkippedRepeats: s.GetSkippedRepeats(),
-		stopped:  suspended || full && jobs.GetDeadLetters() > 0,
+		stopped:  suspended || heldByDeadLetters,
 		warning:  cmp.Or(flowstate.Flow{Name: flow}.ReadAheadBlocked(s), flowstate.SettingNotApplied(s)),
 		setAside: flowstate.SetAside(s),
 	}
