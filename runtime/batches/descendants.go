@@ -56,24 +56,24 @@ func (s *search) visit(ctx context.Context, parent queue.JobRef, number int64) e
 	return nil
 }
 
-// isUnfinished reports whether a job of a batch is left to run, or may yet join it.
+// isUnfinished reports whether a job of a batch is left to run, can be redriven, or may yet join it.
 func (x *transaction) isUnfinished(b *Batch) bool {
 	takesJobs := !b.Closed && b.Cancellations == 0
-	if takesJobs || b.Counts.Stored > 0 || x.awaitsJobs(b) {
+	if takesJobs || b.Counts.Stored > 0 || b.Counts.DeadLettered > 0 || x.awaitsJobs(b) {
 		return true
 	}
-	return x.get(linkKey(b.ID())) != nil && x.readStep(b.ID(), b.Step).State == queue.StatusStored
+	return x.get(linkKey(b.ID())) != nil && CanRun(x.readStep(b.ID(), b.Step).State)
 }
 
 // eachPageOfJobs visits the final step of a batch, and then those of its members that are the canceller's to
-// cancel. A job that has ended has no sequence.
+// cancel. A job that cannot run any more has no sequence.
 func (t *Tracker) eachPageOfJobs(ctx context.Context, b *Batch, by Canceller, visit func([]queue.JobRef) error) error {
 	x := t.begin(ctx)
 	step := x.readStep(b.ID(), b.Step)
 	if x.err != nil {
 		return x.err
 	}
-	if err := visit([]queue.JobRef{refIfUnfinished(waits.FinalStepPrefix+b.ID(), step.StoreSeq, step.State)}); err != nil {
+	if err := visit([]queue.JobRef{refIfCanRun(waits.FinalStepPrefix+b.ID(), step.StoreSeq, step.State)}); err != nil {
 		return err
 	}
 	for after := int64(0); after < b.Size; after += stepJobs {
@@ -84,7 +84,7 @@ func (t *Tracker) eachPageOfJobs(ctx context.Context, b *Batch, by Canceller, vi
 		var jobs []queue.JobRef
 		for _, m := range members {
 			if !m.Foreign || by.AnyOwner {
-				jobs = append(jobs, refIfUnfinished(m.ID, m.Sequence, m.State))
+				jobs = append(jobs, refIfCanRun(m.ID, m.Sequence, m.State))
 			}
 		}
 		if err := visit(jobs); err != nil {
@@ -94,8 +94,13 @@ func (t *Tracker) eachPageOfJobs(ctx context.Context, b *Batch, by Canceller, vi
 	return nil
 }
 
-func refIfUnfinished(id string, sequence int64, state string) queue.JobRef {
-	if state != queue.StatusStored {
+// CanRun reports whether a job in a state is unfinished, or is a dead letter that a redrive would start.
+func CanRun(state string) bool {
+	return state == queue.StatusStored || state == queue.StatusDeadLettered
+}
+
+func refIfCanRun(id string, sequence int64, state string) queue.JobRef {
+	if !CanRun(state) {
 		sequence = 0
 	}
 	return queue.JobRef{MessageID: id, StoreSeq: sequence}

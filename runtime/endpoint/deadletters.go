@@ -70,8 +70,7 @@ func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) 
 	ctx, cancel := d.queue.WithTimeout(ctx)
 	defer cancel()
 	return d.decide(ctx, ref, "dropping a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
-		audit, err := d.prepareDrop(ctx, ref, audit)
-		if err != nil {
+		if err := d.prepareRemoval(ctx, ref, audit); err != nil {
 			return delivery.Dropped{}, err
 		}
 		return delivery.Dropped{Epoch: epoch, Ref: ref}, d.retryDecision(ref, queue.StatusDropped, func(ctx context.Context) error {
@@ -172,7 +171,8 @@ func (d *deadLetters) retryDecision(ref queue.JobRef, becomes string, decide fun
 		}
 		found = found && state.StoreSeq == ref.StoreSeq
 		compacted := !found && becomes != queue.StatusStored
-		if compacted || found && state.Status == becomes {
+		decided := found && state.Status == becomes
+		if compacted || decided {
 			err = nil
 		}
 		return true

@@ -77,7 +77,7 @@ func queueError(doing string, err error) error {
 		return nil
 	case errors.Is(err, queue.ErrNotFound):
 		return ErrNotFound
-	case errors.Is(err, errors.ErrUnsupported):
+	case errors.Is(err, errors.ErrUnsupported), errors.Is(err, ErrFailureJobOwed):
 		return fmt.Errorf("%s: %w", doing, err)
 	default:
 		return fmt.Errorf("%w: %s: %w", ErrUnavailable, doing, err)

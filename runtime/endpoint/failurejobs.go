@@ -23,7 +23,12 @@ const (
 	failureBytes = 4 << 20
 	// heldRecheck is the time between two looks at the dead letters that may still succeed.
 	heldRecheck = 250 * time.Millisecond
+	// roomChecks is how often a drop looks for room for its failure job, with that time in between.
+	roomChecks = 8
 )
+
+// ErrFailureJobOwed refuses to remove a dead letter whose failure job has found no room in the queue.
+var ErrFailureJobOwed = errors.New("the queue is full, and this dead letter stays until its failure job is stored")
 
 // failureJobs stores the job of a protocol.Task.OnFailure for each dead letter. The queue asks for that with
 // a callback, in the write that makes the dead letter. The job's id is that of the death, so a repeat
@@ -69,13 +74,22 @@ func (f *failureJobs) run(ctx context.Context) {
 	})
 }
 
-// await returns when a dead letter needs its payload for no failure job any more. It does not wait on a
-// full disk, because working dead letters off is a way to make room.
+// await returns when a dead letter needs its payload for no failure job any more. On a full queue, it waits for
+// the room that other failure jobs leave when they end, and then returns ErrFailureJobOwed.
 func (f *failureJobs) await(ctx context.Context, seq int64) error {
-	if err := f.catchUp(ctx, seq); !isFull(err) {
-		return err
+	for range roomChecks {
+		err := f.catchUp(ctx, seq)
+		if !isFull(err) {
+			return err
+		}
+		if !f.owed.has(seq) {
+			return nil
+		}
+		if !sleep(ctx, f.clock, heldRecheck) {
+			break
+		}
 	}
-	return nil
+	return ErrFailureJobOwed
 }
 
 // awaitPass returns when no failure job is being stored that was decided on before the call.
@@ -196,28 +210,26 @@ func isForReceiver(c queue.Callback) bool { return c.Status != queue.StatusFailu
 func (f *failureJobs) store(ctx context.Context, requests []queue.Callback, delayed func(queue.Callback) bool) (handled int, err error) {
 	var done, submitted []queue.Callback
 	var submissions []Submission
-	schedules := map[string]*protocol.Schedule{}
 	for bytes := 0; handled < len(requests) && bytes < failureBytes; handled++ {
 		request := requests[handled]
-		s, schedule, err := f.prepare(ctx, request)
+		s, err := f.prepare(ctx, request)
 		switch {
 		case err != nil:
 			return 0, err
-		case schedule == nil:
+		case s.Schedule == nil:
 			done = append(done, request)
 		default:
 			if delayed(request) {
-				schedule.NotBefore = f.clock.Now().Add(delivery.MaxHangGrace)
+				s.Schedule.NotBefore = f.clock.Now().Add(delivery.MaxHangGrace)
 			}
 			submitted = append(submitted, request)
 			submissions = append(submissions, s)
-			schedules[s.Job.MessageID] = schedule
 			bytes += len(s.Job.Payload)
 		}
 	}
 	setSchedule := func(s *submission) error {
-		if schedule := schedules[s.entry.Job.MessageID]; !schedule.IsZero() {
-			s.schedule = schedule
+		if !s.entry.Schedule.IsZero() {
+			s.schedule = s.entry.Schedule
 		}
 		return nil
 	}
@@ -245,7 +257,7 @@ func (f *failureJobs) remove(ctx context.Context, requests []queue.Callback) err
 }
 
 // prepare is submissionFor, except that it drops a failure job which has died after its job's erasure.
-func (f *failureJobs) prepare(ctx context.Context, request queue.Callback) (Submission, *protocol.Schedule, error) {
+func (f *failureJobs) prepare(ctx context.Context, request queue.Callback) (Submission, error) {
 	if !protocol.IsFailureJob(request.MessageID) {
 		return f.submissionFor(ctx, request)
 	}
@@ -253,31 +265,31 @@ func (f *failureJobs) prepare(ctx context.Context, request queue.Callback) (Subm
 	if errors.Is(err, ErrNotFound) {
 		err = nil
 	}
-	return Submission{}, nil, err
+	return Submission{}, err
 }
 
 // submissionFor returns no schedule if the job is no dead letter any more, or is damaged. If it has died
 // again since the request, the failure job is that of its latest death.
-func (f *failureJobs) submissionFor(ctx context.Context, request queue.Callback) (Submission, *protocol.Schedule, error) {
+func (f *failureJobs) submissionFor(ctx context.Context, request queue.Callback) (Submission, error) {
 	letter, _, err := f.queue.Inspect(ctx, request.MessageID)
 	if err != nil || letter.JobRef != request.JobRef || letter.Status != queue.StatusDeadLettered {
-		return Submission{}, nil, err
+		return Submission{}, err
 	}
 	jobs, err := f.queue.ReadJobs(ctx, []int64{request.StoreSeq})
 	if err == nil {
 		if jobs[0].MessageID == "" {
-			return Submission{}, nil, nil
+			return Submission{}, nil
 		}
 		job := failureJobOf(request, letter.JobInfo, jobs[0])
 		if err = job.Validate(0); err == nil {
-			return Submission{Job: job, Digest: Digest(job), Submitter: letter.Submitter}, failureScheduleOf(job, letter.JobInfo), nil
+			return Submission{Job: job, Digest: Digest(job), Submitter: letter.Submitter, Schedule: failureScheduleOf(job, letter.JobInfo)}, nil
 		}
 	}
 	if errors.As(err, new(*queue.DamagedError)) || errors.Is(err, protocol.ErrInvalid) {
 		f.log.Error(err, "a dead letter gets no failure job", "messageID", request.MessageID)
 		err = nil
 	}
-	return Submission{}, nil, err
+	return Submission{}, err
 }
 
 func failureJobOf(request queue.Callback, letter queue.JobInfo, dead protocol.Job) protocol.Job {

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -28,28 +29,20 @@ func (d *deadLetters) describe(ctx context.Context, ref queue.JobRef) (queue.Job
 	return jobs[0], nil
 }
 
-// prepareDrop stores the failure job that a dead letter still owes, and erases its failure jobs. It comes
-// before the drop, because nobody would repeat a drop that has succeeded. It returns the drop's audit line.
-func (d *deadLetters) prepareDrop(ctx context.Context, ref queue.JobRef, audit string) (string, error) {
+// prepareRemoval stores the failure job that a dead letter still owes, and erases its failure jobs. It comes
+// before the removal, because nobody would repeat one that has succeeded.
+func (d *deadLetters) prepareRemoval(ctx context.Context, ref queue.JobRef, audit string) error {
 	if protocol.IsFailureJob(ref.MessageID) {
-		return audit, nil
+		return nil
 	}
 	letter, err := d.describe(ctx, ref)
 	if err != nil || letter.Status != queue.StatusDeadLettered {
-		return audit, err
+		return err
 	}
 	if err := d.failureJobs.await(ctx, ref.StoreSeq); err != nil {
-		return audit, err
+		return err
 	}
-	if err := d.eraseFailureJobs(ctx, letter, audit); err != nil {
-		return audit, err
-	}
-	if d.failureJobs.owed.remove(ref.StoreSeq) {
-		const forfeited = "the queue is full, so this dead letter is dropped without its failure job"
-		d.failureJobs.log.Info(forfeited, "messageID", ref.MessageID)
-		audit += " (" + forfeited + ")"
-	}
-	return audit, nil
+	return d.eraseFailureJobs(ctx, letter, audit)
 }
 
 // eraseFailureJobs removes the copies of a job's arguments. A failure job that has not finished still runs.
@@ -130,7 +123,7 @@ func (d *deadLetters) prepareLateSuccesses(refs []queue.JobRef) error {
 	for _, ref := range refs {
 		err := d.withTimeout(func(ctx context.Context) error {
 			job, err := d.describe(ctx, ref)
-			hasFailed := job.Status == queue.StatusDeadLettered || job.Status == queue.StatusDropped
+			hasFailed := slices.Contains([]string{queue.StatusDeadLettered, queue.StatusDropped, queue.StatusCancelled}, job.Status)
 			if err != nil || !hasFailed || !mayHaveFailureJobs(job) {
 				return err
 			}

@@ -43,13 +43,16 @@ func (o *owedJobs) add(callbacks []queue.Callback) {
 	}
 }
 
-// remove reports whether a dead letter was among them.
-func (o *owedJobs) remove(seq int64) bool {
+func (o *owedJobs) has(seq int64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	owed := o.letters[seq]
+	return o.letters[seq]
+}
+
+func (o *owedJobs) remove(seq int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	delete(o.letters, seq)
-	return owed
 }
 
 func (o *owedJobs) clear() {

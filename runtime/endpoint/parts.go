@@ -1,7 +1,6 @@
 package endpoint
 
 import (
-	"context"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -46,11 +45,7 @@ func (p *Producer) buildParts() {
 	p.queue.window.configure(o.Config)
 	p.queue.batches = batches.New(batches.Options{
 		Queue: p.queue, Epoch: p.queue.currentEpoch, Storing: p.storing, OnCallbacks: p.wakeCallbacks, RunNow: p.RunNow,
-		Cancel: func(ctx context.Context, refs []queue.JobRef, audit string) error {
-			_, err := p.CancelEach(ctx, refs, audit)
-			return err
-		},
-		Window: p.queue.window.current, SweepEvery: sweepRounds * o.CompactEvery, Clock: o.Clock, Log: o.Log,
+		Cancel: p.deadLetters.cancelInAnyState, Window: p.queue.window.current, SweepEvery: sweepRounds * o.CompactEvery, Clock: o.Clock, Log: o.Log,
 	})
 	p.queue.tasks = newTaskRecorder(m)
 	p.history.Store(new(o.Config.History))

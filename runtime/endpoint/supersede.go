@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -43,6 +45,31 @@ func (d *deadLetters) supersede(ctx context.Context, a delivery.SupersedeLetter)
 		audit = fmt.Sprintf("by the producer: superseded by the job with the sequence %d", a.By)
 	}
 	return d.cancel(ctx, letter.JobRef, audit)
+}
+
+// cancelInAnyState cancels jobs, and also those of them that are dead letters. The failure jobs of those still run.
+func (d *deadLetters) cancelInAnyState(ctx context.Context, refs []queue.JobRef, audit string) error {
+	if _, err := d.requests.cancelEach(ctx, refs, audit); err != nil {
+		return err
+	}
+	jobs, err := d.queue.DescribeJobs(ctx, sequences(refs))
+	if err != nil {
+		return queueError("cancelling dead letters", err)
+	}
+	var group errgroup.Group
+	group.SetLimit(concurrentSupersessions)
+	for i, job := range jobs {
+		if job.JobRef != refs[i] || job.Status != queue.StatusDeadLettered {
+			continue
+		}
+		group.Go(func() error {
+			if err := d.prepareRemoval(ctx, job.JobRef, audit); err != nil {
+				return err
+			}
+			return d.cancel(ctx, job.JobRef, audit) // ErrNotFound after a redrive makes the caller repeat the call
+		})
+	}
+	return group.Wait()
 }
 
 // cancel settles a dead letter as cancelled. It returns ErrNotFound if the job is none.

@@ -2,6 +2,7 @@ package endpoint_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -130,7 +131,7 @@ func TestAFailureJobThatDiesAfterADropIsDroppedToo(t *testing.T) {
 	})
 }
 
-func TestAFullQueueCountsTheFailureJobsThatItOwes(t *testing.T) {
+func TestAFullQueueKeepsADeadLetterUntilItsFailureJobIsStored(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		f := newLimitedFlow(t, func(*delivery.ControllerConfig) {})
 		f.store(taskJob("dropped", "load", "{}"), taskJob("kept", "load", "{}"))
@@ -138,12 +139,11 @@ func TestAFullQueueCountsTheFailureJobsThatItOwes(t *testing.T) {
 		f.work("worker", loadTask)
 		<-time.After(5 * time.Second)
 		f.want("owed", f.stats(t).OwedFailureJobs, 2)
-		f.want("a drop", f.producer.Drop(t.Context(), queue.JobRef{MessageID: "dropped", StoreSeq: 1}, "by ann"), nil)
-		audit, _ := f.queue.ListAudit(t.Context(), 0, 1)
-		f.want("its audit line", audit[0].Text, "by ann (the queue is full, so this dead letter is dropped without its failure job)")
-		f.want("owed after the drop", f.stats(t).OwedFailureJobs, 1)
+		drop := func() error { return f.producer.Drop(t.Context(), queue.JobRef{MessageID: "dropped", StoreSeq: 1}, "") }
+		f.want("a drop is refused", errors.Is(drop(), endpoint.ErrFailureJobOwed), true)
 		f.queue.full.Store(false)
+		f.want("a drop with room", drop(), nil)
 		<-time.After(30 * time.Second)
-		f.want("owed and run when there is room", []int{f.stats(t).OwedFailureJobs, len(f.ran("undo"))}, []int{0, 1})
+		f.want("owed and run when there is room", []int{f.stats(t).OwedFailureJobs, len(f.ran("undo"))}, []int{0, 2})
 	})
 }

@@ -54,6 +54,8 @@ func (s Service) cancelFound(ctx context.Context, reason string, force bool, job
 	parent := queue.JobRef{MessageID: job.MessageID}
 	cancel := nothingToCancel
 	switch {
+	case job.Status == queue.StatusDeadLettered: // it is cancelled only with a batch, which a redrive would submit again
+		parent = job.JobRef
 	case job.Status != queue.StatusStored:
 	case force: // it goes first, because its refusal must leave the batches as they are
 		done.Cancellation, err = s.Producer.ForceCancel(ctx, job.JobRef, "forced "+audit)
@@ -67,7 +69,11 @@ func (s Service) cancelFound(ctx context.Context, reason string, force bool, job
 	if err == nil {
 		done.Stopped, err = s.cancelParents(ctx, []queue.JobRef{parent}, audit, cancel)
 	}
-	if err == nil && (job.Status == queue.StatusStored || done.Batches > 0) {
+	if job.Status == queue.StatusDeadLettered && done.Batches > 0 {
+		done.Status = queue.StatusCancelled
+	}
+	changed := job.Status == queue.StatusStored || done.Batches > 0
+	if err == nil && changed {
 		s.logDecision("A job's cancellation was requested", reason, "messageID", job.MessageID, "sequence", job.StoreSeq, "state", done.Status,
 			"force", force, "batches", done.Batches, "forbiddenBatches", done.Forbidden)
 	}
@@ -87,7 +93,7 @@ func (s Service) cancelForgotten(ctx context.Context, reason string, ids []strin
 		} else if err != nil {
 			return Cancellation{}, queue.JobRef{}, err
 		}
-		if job.Status == queue.StatusStored { // it is another account's
+		if batches.CanRun(job.Status) { // it is another account's
 			continue
 		}
 		if done, err := s.cancelFound(ctx, reason, false, job); err != nil || done.Batches > 0 {

@@ -195,10 +195,22 @@ type Decision struct {
 	write func(producer *endpoint.Producer, ctx context.Context, ref queue.JobRef, audit string) error
 }
 
+// owedAdvice is the text of the error about a drop that would lose a failure job.
+const owedAdvice = "the queue is full, so this dead letter stays until its failure job is stored; " +
+	"let the workers run the failure jobs that are stored, or make room as the flow's status says, and repeat the drop"
+
+func drop(producer *endpoint.Producer, ctx context.Context, ref queue.JobRef, audit string) error { //nolint:revive // the form of a method expression
+	err := producer.Drop(ctx, ref, audit)
+	if errors.Is(err, endpoint.ErrFailureJobOwed) {
+		return &Error{FailureJobOwed, owedAdvice, ref}
+	}
+	return err
+}
+
 // The decisions.
 var (
 	Redrive      = Decision{queue.AuditRedrive, (*endpoint.Producer).Redrive}
-	Drop         = Decision{queue.AuditDrop, (*endpoint.Producer).Drop}
+	Drop         = Decision{queue.AuditDrop, drop}
 	AcceptOrphan = Decision{queue.AuditAcceptOrphan, (*endpoint.Producer).AcceptOrphan}
 )
 

@@ -23,6 +23,7 @@ const (
 	DeadLettered    Problem = "dead-lettered"
 	Cancelled       Problem = "cancelled"
 	Damaged         Problem = "damaged"
+	FailureJobOwed  Problem = "failure-job-owed"
 	ResultsOff      Problem = "results-off"
 	ResultExpired   Problem = "result-expired"
 	ResultTooLarge  Problem = "result-too-large"

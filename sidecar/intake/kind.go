@@ -103,6 +103,8 @@ var (
 			"It has no result yet, and cannot be erased. To wait for its result, ask with wait=confirmed."),
 		jobs.AlreadyFinished: kind(http.StatusConflict, string(jobs.AlreadyFinished), "The job has finished",
 			"Nothing was changed. Look the job up to see how it ended. A dead letter can be redriven or dropped."),
+		jobs.FailureJobOwed: kind(http.StatusConflict, string(jobs.FailureJobOwed), "The dead letter still needs its failure job",
+			"The queue has no room for that job, so the dead letter stays. Let the workers run the stored failure jobs, or make room, and repeat the drop."),
 		jobs.CannotForce: kind(http.StatusConflict, string(jobs.CannotForce), "The cancellation cannot be forced",
 			"Nothing was changed. The pool's hangPolicy is Wait, or the job's worker does not support force. Cancel without it."),
 		jobs.NoSuchBatch: kind(http.StatusNotFound, string(jobs.NoSuchBatch), "No such batch",

@@ -73,7 +73,7 @@ func (q *boundedQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue
 		q.fitFailures(&batch)
 	}
 	if bytes > 0 {
-		err := q.admit(bytes)
+		err := q.admit(bytes, percentFor(batch.Stores))
 		q.refused.Store(err != nil)
 		if err != nil {
 			q.budget.Throttle("queue")
@@ -81,6 +81,15 @@ func (q *boundedQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue
 		}
 	}
 	return q.lazyQueue.Apply(ctx, epoch, batch)
+}
+
+// percentFor lets failure jobs in after others are refused, because their dead letters cannot be dropped before.
+func percentFor(stores []queue.StoreRequest) int64 {
+	isOrdinary := func(s queue.StoreRequest) bool { return !protocol.IsFailureJob(s.Job.MessageID) }
+	if len(stores) == 0 || slices.ContainsFunc(stores, isOrdinary) {
+		return newJobsPercent
+	}
+	return failureJobsPercent
 }
 
 // fitLogs leaves out logs and inputs before they take a Memory queue's room for jobs and reasons.
@@ -125,7 +134,7 @@ const reasonNotKept = "the producer had no memory for the reason: " + heap.Remed
 
 // HasRoom implements queue.Roomy.
 func (q *boundedQueue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
-	if err := q.admit(0); err != nil {
+	if err := q.admit(0, newJobsPercent); err != nil {
 		return err
 	}
 	err := q.lazyQueue.HasRoom(ctx, epoch)
@@ -135,12 +144,12 @@ func (q *boundedQueue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
 	return err
 }
 
-func (q *boundedQueue) admit(bytes int) error {
+func (q *boundedQueue) admit(bytes int, percent int64) error {
 	held := "the index of the backlog"
 	if q.volatile {
 		held = "jobs, dead letters, batches and the ids of spec.deduplicationWindowSeconds"
 	}
-	if q.budget.Admit(int64(bytes), newJobsPercent) {
+	if q.budget.Admit(int64(bytes), percent) {
 		return nil
 	}
 	return fmt.Errorf("%w: %w by %s, so only stored jobs go on; add workers, or %s", queue.ErrFull, queue.ErrNoMemory, held, heap.Remedy)

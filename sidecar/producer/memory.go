@@ -49,6 +49,8 @@ const (
 	logsPercent = 55
 	// A Memory queue keeps no details of failures above failuresPercent.
 	failuresPercent = 75
+	// Failure jobs are refused above failureJobsPercent.
+	failureJobsPercent = 80
 	// A load ends above loadPercent, which it checks every loadCheckRows. A backlog that was admitted
 	// under the same limit stays below that.
 	loadPercent   = 90

@@ -73,8 +73,6 @@ type call struct {
 	// These are when a look-up first showed it.
 	confirmed, died, forgotten tick
 	redrives                   []tick
-	// droppedWhileFull says that its failure job may be forfeited.
-	droppedWhileFull bool
 }
 
 func (c *call) String() string { return fmt.Sprint("call ", c.number) }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -82,7 +83,7 @@ func (w *world) noteStopped(parent *call) {
 		return
 	}
 	w.wait(0)
-	for _, c := range w.current(queue.StatusStored) {
+	for _, c := range w.current(queue.StatusStored, queue.StatusDeadLettered) {
 		if c.stopped == 0 && w.descendsFrom(c, func(other *call) bool { return other == parent }) {
 			c.stopped = w.note("  %s is still unfinished", c)
 		}
@@ -93,8 +94,8 @@ var _ = addPromise("Cancelling a job also cancels its batches.", eachCall(func(w
 	if c.stopped == 0 {
 		return nil
 	}
-	if c.state == queue.StatusStored && c.heir == nil {
-		return fmt.Errorf("%s still waits", c)
+	if batches.CanRun(c.state) && c.heir == nil {
+		return fmt.Errorf("%s is still %s", c, c.state)
 	}
 	if w.ran(func(r *run) bool { return r.call == c && !r.isFailureJob && c.stopped.before(r.began) }) {
 		return fmt.Errorf("%s has started", c)

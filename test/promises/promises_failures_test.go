@@ -41,7 +41,7 @@ var _ = addPromise("A failure job never starts after a newer job of its unique n
 var _ = addPromise("A dead letter gets its failure job, unless a newer call supersedes it.", eachCall(func(w *world, c *call) error {
 	hasFailureTask := c.task == taskCharge || c.task == taskOnce
 	stayedDead := c.state == queue.StatusDeadLettered || c.state == queue.StatusDropped
-	if !hasFailureTask || !stayedDead || c.heir != nil || c.droppedWhileFull || w.followed(c) {
+	if !hasFailureTask || !stayedDead || c.heir != nil || w.followed(c) {
 		return nil
 	}
 	if w.ran(func(r *run) bool { return r.call == c && r.succeeded() }) { // its handler went on after the drop

@@ -11,12 +11,19 @@ func TestScriptsThatHaveFoundFaults(t *testing.T) {
 	call := func(o options) step { return step{verb: "call", options: [3]options{o}} }
 	passTimeout, restart := step{verb: "wait", choice: 1}, step{verb: "restart"}
 	unique := options{task: taskCharge, unique: "article"}
+	fanOut := step{verb: "fan out in a job", options: [3]options{{task: taskCharge}, {task: taskCharge}}}
 	for name, s := range map[string]script{
 		"a failure job waits for a late handler after a restart": {
 			maxAttempts: 1, steps: []step{call(options{task: taskCharge}), passTimeout, restart, restart},
 		},
 		"so does that of a unique job": {
 			maxAttempts: 1, steps: []step{call(unique), passTimeout, restart},
+		},
+		"cancelling a parent ends the dead letters of its batch, and a late success still ends their failure jobs": {
+			maxAttempts: 1, steps: []step{call(options{task: taskCharge}), fanOut, passTimeout, {verb: "cancel a parent"}},
+		},
+		"a drop on a full volume keeps the failure job": {
+			maxAttempts: 1, steps: []step{call(options{task: taskCharge}), {verb: "fill the volume"}, {verb: "fail"}, {verb: "drop"}},
 		},
 		"a merge whose answer is lost makes one job": {
 			maxAttempts: 3, steps: []step{call(unique), {verb: "fail"}, {verb: "lose an answer"}, call(unique), {verb: "fail"}},

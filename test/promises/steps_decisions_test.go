@@ -67,7 +67,6 @@ var _ = addStep("drop", 2, func(ctx context.Context, w *world, s step) {
 		err = w.service.Decide(ctx, jobs.Drop, ref, "")
 	}
 	c.dropped = w.noteDecision(err)
-	c.droppedWhileFull = w.faults.full.Load()
 })
 
 var _ = addStep("erase", 2, func(ctx context.Context, w *world, s step) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
-	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
 func deadLettersCommand() *cobra.Command {
@@ -166,9 +165,6 @@ func (d *decision) run(cmd *cobra.Command, flow *client.Flow, name string, filte
 		}
 	}
 	matched, text := plural(report.Matched, "dead letter"), listGroups(groups).String()
-	if d.confirm != nil && report.Matched > 0 {
-		warnOfOwedFailureJobs(cmd, flow)
-	}
 	switch {
 	case report.Matched == 0:
 		return d.flags.output.printOr(out, report, "No dead letter matches.\n")
@@ -192,12 +188,4 @@ func (d *decision) run(cmd *cobra.Command, flow *client.Flow, name string, filte
 		return err
 	}
 	return errors.Join(err, d.flags.output.printOr(out, report, paragraphs(text, fmt.Sprintf("%s %s.\n", d.done, plural(report.Done, "dead letter")))))
-}
-
-// warnOfOwedFailureJobs ignores a status that cannot be read, because a drop needs other rights.
-func warnOfOwedFailureJobs(cmd *cobra.Command, flow *client.Flow) {
-	if status, err := flow.Status(cmd.Context()); err == nil && status.Live != nil && status.Live.OwedFailureJobs > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the queue is full; %s. The audit trail names each such dead letter.\n",
-			flowstate.OwedFailureJobs(status.Live.OwedFailureJobs))
-	}
 }

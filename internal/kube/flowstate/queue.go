@@ -141,14 +141,9 @@ func (f Flow) lackOfRoom(p Problem, s *protocolv1.FlowStats) Problem {
 		p.Remedy = contents[0].remedy + ", or " + enlarge
 	}
 	if owed := s.GetOwedFailureJobs(); owed > 0 {
-		p.Cause += "; " + OwedFailureJobs(owed)
+		p.Cause += "; " + Count(owed, "failure job waits", "failure jobs wait") + " for room"
 	}
 	return p
-}
-
-// OwedFailureJobs says what a full queue means for the failure jobs of some dead letters.
-func OwedFailureJobs(count int64) string {
-	return Count(count, "failure job waits", "failure jobs wait") + " for room, and a dead letter that is dropped before there is room loses its failure job"
 }
 
 // content is one kind of data on a volume, and the way to remove it.

@@ -180,27 +180,32 @@ func (d *draft) expireTombstones(now time.Time, window time.Duration, limit int)
 	return len(changes), d.applyPlan(&ledger.Plan{Changes: changes}, nil)
 }
 
-// allocateStores allocates space for the new jobs among changes, if any, without using the reserve.
-// An error changes nothing.
+// allocateStores allocates space for the new jobs among changes, if any. An error changes nothing. Only failure jobs
+// borrow from the reserve, because a volume that is full of their dead letters could otherwise never be emptied.
 func (d *draft) allocateStores(changes []ledger.Change, jobs [][]byte) error {
 	cost, count := int64(0), 0
+	borrowed := int64(reserveText)
 	for i := range changes {
 		if change := &changes[i]; change.Job >= 0 {
 			cost += jobCost(&change.After, len(jobs[change.Job]))
 			count++
+			if !protocol.IsFailureJob(change.After.MessageID) {
+				borrowed = 0
+			}
 		}
 	}
 	if count == 0 {
 		return nil
 	}
-	return d.allocateJobs(cost, count)
+	return d.allocateJobs(cost, count, borrowed)
 }
 
-// allocateJobs allocates cost bytes for count new jobs, and grows the reserve by their share.
-func (d *draft) allocateJobs(cost int64, count int) error {
+// allocateJobs allocates cost bytes for count new jobs, and grows the reserve by their share. They may
+// leave the reserve short by borrowed.
+func (d *draft) allocateJobs(cost int64, count int, borrowed int64) error {
 	after := d.state
 	after.stored += int64(count)
-	if err := d.ensureRoom(cost + reserve(after) - d.reserve()); err != nil {
+	if err := d.ensureRoom(cost + reserve(after) - d.reserve() - borrowed); err != nil {
 		return err
 	}
 	d.spend(cost)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 )
@@ -67,6 +68,11 @@ func starvedChild() {
 	if err := count(ctx, q, cursor); err != nil {
 		fatal(fmt.Errorf("while full: %w", err))
 	}
+	failureJob := queue.Batch{Cursor: cursor, Stores: []queue.StoreRequest{request(protocol.FailureJobPrefix+"1", make([]byte, large))}}
+	if _, err := q.Apply(ctx, epoch, failureJob); err != nil {
+		fatal(fmt.Errorf("storing a failure job on a full disk: %w", err))
+	}
+	cursor++
 	// Settling frees space inside the file, so a full disk can be worked off.
 	for seq := range int64(3) {
 		refs := []queue.JobRef{{MessageID: fmt.Sprintf("job-%d", seq+1), StoreSeq: seq + 1}}

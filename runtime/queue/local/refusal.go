@@ -14,7 +14,7 @@ const probeCost = 1 << 10
 
 // HasRoom implements queue.Roomy.
 func (q *Queue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
-	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error { return q.refuse(d.allocateJobs(probeCost, 1), probeCost) })
+	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error { return q.refuse(d.allocateJobs(probeCost, 1, 0), probeCost) })
 }
 
 // UnusedBytes returns the space that the queue has taken from its volume and can give to new jobs.
@@ -39,7 +39,7 @@ func (e refusalError) Recheck(ctx context.Context, epoch queue.Epoch) error {
 	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error {
 		cost := q.space.refusedCost
 		q.space.refusedCost = 0
-		return q.refuse(d.allocateJobs(cost, 1), cost)
+		return q.refuse(d.allocateJobs(cost, 1, 0), cost)
 	})
 }
 

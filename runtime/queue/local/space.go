@@ -30,7 +30,7 @@ const (
 	// reserveLast is the part of the reserve that results and callbacks leave, so that they can be removed again.
 	reserveLast = reserveBytes / 4
 	// reserveText is the part of the reserve for reasons and audit comments. Beyond it they are
-	// truncated, since they are only informational.
+	// truncated, since they are only informational. Failure jobs borrow it.
 	reserveText = reserveBytes / 2
 	// shortText is their truncated length in bytes.
 	shortText = 64
