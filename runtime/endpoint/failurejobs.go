@@ -208,6 +208,9 @@ func isForReceiver(c queue.Callback) bool { return c.Status != queue.StatusFailu
 
 // store handles the first requests, removes those that are done, and returns how many it has handled.
 func (f *failureJobs) store(ctx context.Context, requests []queue.Callback, delayed func(queue.Callback) bool) (handled int, err error) {
+	if f.owed.count() > 0 { // a full queue refuses a whole write, although one job may fit
+		requests = requests[:1]
+	}
 	var done, submitted []queue.Callback
 	var submissions []Submission
 	for bytes := 0; handled < len(requests) && bytes < failureBytes; handled++ {

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -119,6 +120,10 @@ func (i *Intake) decideMany(decision jobs.Decision) action {
 			return err
 		}
 		out, err := s.DecideMany(r.Context(), decision, jobs.RefsOf(letters), reason, i.options.StoreTimeout)
+		if refusal, ok := errors.AsType[*jobs.Error](err); ok {
+			refusal.Text = fmt.Sprintf("%d were decided, and then one was refused: %s", out.Done, refusal.Text)
+			return refusal
+		}
 		if err != nil {
 			return kindUnavailable.because(fmt.Sprintf("%d were decided, and then the queue did not answer in time. Repeat the request, which is safe.",
 				out.Done)).after(unavailablePause)
