@@ -61,7 +61,7 @@ var _ = It("The waiting jobs of the release's recipes run once after the changel
 	s.shell(ctx, `workpulling suspend shop --accept-jobs
 		kubectl wait workpullingflow --all --for jsonpath='{.status.conditions[?(@.type=="Ready")].reason}'=Suspended --timeout 5m`)
 	s.inWeb(ctx, fmt.Sprintf(`reindex.options(unique=True, delay=3600).submit(7)
-for n in range(%d): locate.submit(f"Street {n}"); place_order(n, 100)`, backlog))
+for n in range(%d): locate.submit(f"Street {n}"); place_order(n)`, backlog))
 	Expect(s.Query(ctx, "SELECT count(*) > 0 FROM workpulling_outbox.jobs")).To(Equal("t"))
 	Expect(s.Jobs(ctx, "shop", "thumbnail", "unfinished")).NotTo(BeEmpty())
 
@@ -98,7 +98,7 @@ for n in range(%d): locate.submit(f"Street {n}"); place_order(n, 100)`, backlog)
 	Expect(calls[backlog-1].Time.Sub(resumed)).To(BeNumerically(">", 8*time.Second), "20 starts at 2 a second")
 
 	By("using the recipes again")
-	s.inWeb(ctx, `start(8); edit(7, "final"); place_order(100, 100)`)
+	s.inWeb(ctx, `start(8); edit(7, "final"); place_order(100)`)
 	s.awaitRuns(ctx, "average 1 1", "confirm 21 21", "locate 23 23", "publish 2 2", "reindex 2 2", "thumbnail 40 40")
 	Expect(s.Logs(ctx, "publish")).To(ContainElement(ContainSubstring("album 8 has 20 thumbnails")))
 }, SpecTimeout(40*time.Minute))
