@@ -175,6 +175,21 @@ def test_cancelling_a_job_that_has_succeeded_cancels_its_batches_and_theirs():
         assert hashlib.sha256(b'{"depth":1}').hexdigest()[:16] not in jobs.submitted[1].id
 
 
+@app.task
+def spread_and_fail() -> None:
+    square.batch([-1])
+    raise Reject("no")
+
+
+def test_cancelling_a_parent_leaves_no_dead_letter_to_redrive():
+    with capture(app, raise_errors=False) as jobs:
+        parent = spread_and_fail.submit()
+        jobs.run()
+        assert app.client.counts().dead_letters == 2
+        assert parent.cancel()
+        assert [job.type for job in app.client.jobs(state="cancelled")] == ["spread_and_fail", "square"]
+
+
 def test_a_cancelled_job_makes_no_batch():
     with capture(app) as jobs:
         nest.submit(1).cancel()

@@ -99,6 +99,10 @@ function uniqueNameOf(job: Submission): string | undefined {
 
 const isFailureJob = ({ id }: StoredJob): boolean => id.startsWith(FAILURE_PREFIX);
 
+function markCancelled(job: StoredJob): void {
+  job.status = { ...job.status, state: "cancelled", phase: undefined, reason: undefined };
+}
+
 /** Reports whether a job outranks another of its name. */
 function supersedes(job: StoredJob, other: StoredJob): boolean {
   const isNewer = job.status.sequence > other.status.sequence;
@@ -243,24 +247,28 @@ export class MemoryIntake {
       const { state, phase } = other.status;
       const isWaitingFailureJob = isFailureJob(other) && state === "stored" && phase !== "running";
       const couldWrite = isWaitingFailureJob || state === "dead-lettered";
-      if (couldWrite && other.uniqueName === call.uniqueName && supersedes(call, other)) {
-        other.status = { ...other.status, state: "cancelled", phase: undefined, reason: undefined };
-      }
+      if (couldWrite && other.uniqueName === call.uniqueName && supersedes(call, other)) markCancelled(other);
     }
   }
 
-  /** Returns whether the job, or a job that descends from it, was left to cancel. */
-  #cancelWithBatches(job: StoredJob): boolean {
+  /**
+   * Returns whether the job, or a job that descends from it, was left to cancel. A dead letter is cancelled only as
+   * such a descendant, or together with one.
+   */
+  #cancelWithBatches(job: StoredJob, isDescendant = false): boolean {
     let wasLeft = job.status.state === "stored";
     job.isCancelled ||= wasLeft;
     cancel(job);
     for (const [name, { parent, ids }] of this.#batches) {
       if (parent !== job.id) continue;
       for (const child of this.#jobsOf([FINAL_STEP_PREFIX + name, ...ids])) {
-        wasLeft = this.#cancelWithBatches(child) || wasLeft;
+        wasLeft = this.#cancelWithBatches(child, true) || wasLeft;
       }
     }
-    return wasLeft;
+    const endsDeadLetter = isDescendant || wasLeft;
+    if (job.status.state !== "dead-lettered" || !endsDeadLetter) return wasLeft;
+    markCancelled(job);
+    return true;
   }
 
   /** Hides the digest in the id of a fan-out's member, as a producer does. */

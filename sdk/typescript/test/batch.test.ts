@@ -429,6 +429,20 @@ test("cancelling a captured job that has succeeded cancels its batches and their
   assert.doesNotMatch(jobs.submitted[1]?.id ?? "", new RegExp(hash("sha256", "1").slice(0, 16)));
 });
 
+test("cancelling a captured parent leaves no dead letter to redrive", async () => {
+  const { app, square } = album();
+  const spread = app.task<number>("spread", async (n) => {
+    await square.batch([n]);
+    throw new Reject("no");
+  });
+  using jobs = capture(app);
+  const parent = await spread.submit(-1);
+  for (const index of [0, 1]) await jobs.submitted[index]?.run();
+  assert.equal((await app.client.counts()).deadLetters, 2);
+  assert.equal(await parent.cancel(), true);
+  assert.equal((await Array.fromAsync(app.client.jobs({ state: "cancelled" }))).length, 2);
+});
+
 for (const capabilities of [["fan-out"], ["fan-out", "parent"]]) {
   test(`a job names itself only to a producer that knows parents: ${capabilities.join()}`, async (t) => {
     const known: Answer = [200, {}, JSON.stringify({ capabilities })];

@@ -237,17 +237,22 @@ class MemoryIntake:
         return [other for other in self._jobs.values() if other.state == "stored" and other.unique_name == name]
 
     def _cancel_batches_of(self, parent: str) -> bool:
-        """Returns whether a job was left to cancel."""
+        """Returns whether a job was left to cancel. A parent that is a dead letter then ends with them."""
         batches = [batch for batch, other in self._parents.items() if other == parent]
-        return sum(self._cancel_batch(batch) for batch in batches) > 0
+        cancelled = sum(self._cancel_batch(batch, with_dead_letters=True) for batch in batches) > 0
+        if cancelled:
+            _cancel_dead_letter(self._jobs[parent])
+        return cancelled
 
-    def _cancel_batch(self, batch: str) -> bool:
+    def _cancel_batch(self, batch: str, with_dead_letters: bool = False) -> bool:
         """Also cancels the batches of its jobs, and returns whether a job was left to cancel."""
         step = self._jobs.get(FINAL_STEP_PREFIX + batch)
         cancelled = False
         for job in [*([step] if step else []), *self._batches.get(batch, {}).values()]:
             cancelled |= job.state == "stored"
             _cancel(job)
+            if with_dead_letters:
+                cancelled |= _cancel_dead_letter(job)
             cancelled |= self._cancel_batches_of(job.id)
         return cancelled
 
@@ -385,6 +390,13 @@ def _cancel(job: StoredJob) -> Response:
         return _problem(409, "already-finished", f"the job {job.id} has finished")
     job.state = "cancelled"
     return _ok({})
+
+
+def _cancel_dead_letter(job: StoredJob) -> bool:
+    if job.state != "dead-lettered":
+        return False
+    job.state = "cancelled"
+    return True
 
 
 def _retry(job: StoredJob) -> Response:
