@@ -39,10 +39,11 @@ func TestSeeds(t *testing.T) {
 func TestRareSeeds(t *testing.T) {
 	t.Parallel()
 	for situation, seed := range map[string]uint64{
-		"a failure from before a redrive is claimed":        344722730,
-		"a replacement leads a strict key that is failing":  810501436,
-		"five jobs of a failing key are retried by hand":    900094140,
-		"a conflict is answered before the job's own store": 913016166,
+		"a failure from before a redrive is claimed":                  344722730,
+		"a replacement leads a strict key that is failing":            810501436,
+		"five jobs of a failing key are retried by hand":              900094140,
+		"a conflict is answered before the job's own store":           913016166,
+		"an edit that is not last in its name outdates a dead letter": 503316,
 	} {
 		if r := Run(seed, Options{}); r.Violation != nil {
 			t.Errorf("seed %d, in which %s: %v", seed, situation, r.Violation)

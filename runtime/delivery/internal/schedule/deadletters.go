@@ -39,7 +39,7 @@ func (x *Index) AddDeadLetter(d DeadLetter) {
 		x.guards.at(id).name = name
 		l := x.names.at(name)
 		x.nodes.insert(byLock, &l.letters, id)
-		x.outdateLetter(l, id, l.newest)
+		x.outdateLetter(l, id, x.supersederOf(l, d))
 		x.settle()
 	}
 }
@@ -79,7 +79,17 @@ func (x *Index) Outdates(d DeadLetter) bool {
 	if d.Name == 0 || l == nil {
 		return false
 	}
-	return x.supersedesLetter(l.newest, d)
+	return x.supersederOf(l, d) != 0
+}
+
+// supersederOf returns a job of a name that supersedes a dead letter, or 0. It need not be the last in the
+// name's order, because an edit keeps its place.
+func (x *Index) supersederOf(l *nameLock, d DeadLetter) ID {
+	id := l.newest
+	for id != 0 && !x.supersedesLetter(id, d) {
+		id = x.guards.get(id).older
+	}
+	return id
 }
 
 // OutdatedLetters returns the dead letters that have been superseded since its previous call. No job
