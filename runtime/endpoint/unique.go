@@ -20,20 +20,24 @@ func UniqueName(job protocol.Job, owner string) protocol.KeyHash {
 	if option == "" {
 		return 0
 	}
+	task, key := cloudevents.TypeOf(job.Headers), protocol.KeyOf(job.Headers)
+	if key == task { // it may be the flow's default key, which an edit sends and a call does not
+		key = ""
+	}
 	content := protocol.Job{Headers: map[string]string{}}
 	if option == "true" {
 		content.Payload = protocol.Canonical(job.Payload)
 		maps.Copy(content.Headers, job.Headers)
 		maps.DeleteFunc(content.Headers, func(name, _ string) bool { return !tellsUniqueJobsApart(name) })
-		content.Headers[protocol.HeaderKey] = protocol.KeyOf(job.Headers)
+		content.Headers[protocol.HeaderKey] = key
 	}
 	// No job's header has these names.
 	content.Headers["Option"] = option
 	content.Headers["Owner"] = owner
-	content.Headers["Task"] = cloudevents.TypeOf(job.Headers)
+	content.Headers["Task"] = task
 	digest := Digest(content)
 	name := protocol.KeyHash(max(binary.BigEndian.Uint64(digest[:]), 1))
-	return protocol.NameInKey(name, protocol.KeyOf(job.Headers))
+	return protocol.NameInKey(name, key)
 }
 
 // tellsUniqueJobsApart reports whether a header is content, such as the subject of a CloudEvent.

@@ -63,7 +63,9 @@ var _ = addPromise("A failure job has the key and the priority of its job.", fun
 		if !stored.isFailureJob {
 			return nil
 		}
-		if got := stored.schedule; got.Key != c.key || got.Priority != c.schedule.Priority {
+		hasDefaultKey := w.keyByType && c.key == ""
+		wrongKey := stored.schedule.Key != c.key && !hasDefaultKey
+		if got := stored.schedule; wrongKey || got.Priority != c.schedule.Priority {
 			return fmt.Errorf("that of %s has the key %q and the priority %v", c, got.Key, got.Priority)
 		}
 		return nil

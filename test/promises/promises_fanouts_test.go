@@ -27,7 +27,8 @@ var _ = addPromise("A final step has the key and the priority that its members s
 			return nil
 		}
 		step, one, other := b.step.schedule, b.members[0].schedule, b.members[1].schedule
-		wrongKey := one.Key == other.Key && step.Key != one.Key
+		hasDefaultKey := w.keyByType && b.members[0].key == ""
+		wrongKey := one.Key == other.Key && step.Key != one.Key && !hasDefaultKey
 		wrongPriority := one.Priority == other.Priority && step.Priority != one.Priority
 		if wrongKey || wrongPriority {
 			return fmt.Errorf("that of %s has the key %q and the priority %v", b.name, step.Key, step.Priority)

@@ -2,6 +2,7 @@ package promises
 
 import (
 	"testing"
+	"time"
 
 	"github.com/workpulling/workpulling/internal/testkit"
 )
@@ -11,6 +12,7 @@ func TestScriptsThatHaveFoundFaults(t *testing.T) {
 	call := func(o options) step { return step{verb: "call", options: [3]options{o}} }
 	passTimeout, restart := step{verb: "wait", choice: 1}, step{verb: "restart"}
 	unique := options{task: taskCharge, unique: "article"}
+	delayed := options{task: taskCharge, unique: "article", delay: time.Minute}
 	fanOut := step{verb: "fan out in a job", options: [3]options{{task: taskCharge}, {task: taskCharge}}}
 	for name, s := range map[string]script{
 		"a failure job waits for a late handler after a restart": {
@@ -24,6 +26,9 @@ func TestScriptsThatHaveFoundFaults(t *testing.T) {
 		},
 		"a drop on a full volume keeps the failure job": {
 			maxAttempts: 1, steps: []step{call(options{task: taskCharge}), {verb: "fill the volume"}, {verb: "fail"}, {verb: "drop"}},
+		},
+		"an edit that sends the default key keeps the unique name": {
+			keyByType: true, maxAttempts: 3, steps: []step{call(delayed), {verb: "edit"}, call(unique)},
 		},
 		"a merge whose answer is lost makes one job": {
 			maxAttempts: 3, steps: []step{call(unique), {verb: "fail"}, {verb: "lose an answer"}, call(unique), {verb: "fail"}},

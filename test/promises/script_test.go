@@ -10,7 +10,9 @@ import (
 
 // script is a flow's settings, and what happens to the flow.
 type script struct {
-	strictKeys  bool
+	strictKeys bool
+	// keyByType gives a job without a key its task as one, as the flow of `init --tasks` does.
+	keyByType   bool
 	maxAttempts int
 	steps       []step
 }
@@ -76,6 +78,7 @@ func newScript(seed uint64, hasOutbox bool) script {
 		}
 		sc.steps = append(sc.steps, s)
 	}
+	sc.keyByType = !sc.strictKeys && oneOf(random, false, true, true)
 	return sc
 }
 

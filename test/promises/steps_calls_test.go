@@ -77,6 +77,9 @@ var _ = addStep("edit", 2, func(ctx context.Context, w *world, s step) {
 	delete(headers, protocol.HeaderDelay)
 	delete(headers, protocol.HeaderExpires)
 	maps.Copy(headers, job.Headers)
+	if w.keyByType && c.key == "" { // the console and the CLI send the key that they show
+		headers[protocol.HeaderKey] = c.task
+	}
 	job.Headers = headers
 	w.replace(ctx, jobs.Request{Replace: true, OnlySequence: ref.StoreSeq}, old, c, job)
 })

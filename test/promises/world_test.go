@@ -67,7 +67,7 @@ type outcome struct {
 // play runs a script, lets every job that can do so finish, and checks the promises.
 func play(t *testing.T, data store, sc script) outcome {
 	w := &world{t: t, script: sc, store: data}
-	w.note("strict keys: %t, attempts: %d", sc.strictKeys, sc.maxAttempts)
+	w.note("strict keys: %t, key by type: %t, attempts: %d", sc.strictKeys, sc.keyByType, sc.maxAttempts)
 	w.startProducer()
 	w.startWorker(perAccount)
 	w.startWorker(perAccount)
@@ -155,6 +155,7 @@ func (w *world) startProducer() {
 	bounds := queue.ResultBounds{MaxAge: retention, MaxBytes: 3 * resultBytes / 2}
 	config := delivery.DefaultControllerConfig()
 	config.StrictKeys, config.MaxAttempts = w.strictKeys, w.maxAttempts
+	config.KeyByType = w.keyByType
 	config.BackoffInitial, config.BackoffMax = 10*time.Second, 10*time.Second
 	config.Heartbeat, config.Deadline = 5*time.Second, 20*time.Second
 	config.MaxResultBytes, config.History = resultBytes, jobhistory.Settings{Inputs: true}
