@@ -88,7 +88,8 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		j.reason = reasonOf(m)
 		j.mayHaveRun = true
 	}
-	if m.Interrupted && s.once.usedUp(j) {
+	unanswered := m.Interrupted || m.Outcome == protocol.Abandoned
+	if unanswered && s.once.usedUp(j) {
 		j.reason = protocol.ClipReason(reasonMayHaveRun + ": " + j.reason)
 	}
 	if m.Outcome == protocol.Nacked || m.Outcome == protocol.Abandoned {

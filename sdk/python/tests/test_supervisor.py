@@ -110,7 +110,7 @@ def shop():
 
 def test_a_hang_or_a_crash_fails_only_its_job_and_leaves_no_process(shop):
     hangs = dict.fromkeys(("sleep", "deaf", "gil", "stopped"), "timeout")
-    crashes = {"segfault": "SIGSEGV", "exit": "exited with code 0", "killed": "SIGKILL"}
+    crashes = {"segfault": "SIGSEGV", "exit": "exited with code 0", "killed": "may have done its work.*SIGKILL"}
     with pytest.raises(JobFailed, match="MemoryError"):
         shop.submit("misbehave", name="memory", fault="memory").result(TIMEOUT)
     jobs = {f: shop.submit("time_out" if f in hangs else "misbehave", name=f, fault=f) for f in hangs | crashes}

@@ -35,6 +35,7 @@ from ._logs import log_to_stderr
 from ._request_reader import RequestReader, SidecarRequest
 from ._server import JOB_SECONDS, exit_after_main_thread
 from ._stream import FrameReader, Stream, encode_answer, encode_frame
+from ._task_table import with_doubt
 
 _CHECK_SECONDS = 0.5
 _TIMEOUT_GRACE = 2  # the sidecar can restart the whole worker 5 s after a task's timeout
@@ -300,8 +301,9 @@ class Supervisor:
         if child.request:
             job = Job(child.request.message.headers)
             log_to_stderr(f"job {job.id!r} failed in attempt {job.attempt}: its process {ending}", job)
+            reason = with_doubt(f"the job's process {ending}", job.headers)
             # The sidecar would take a broken connection for a crash of the whole worker.
-            child.request.sidecar.send(_own_answer(500, f"the job's process {ending}", *_last_log(child, job, fault)))
+            child.request.sidecar.send(_own_answer(500, reason, *_last_log(child, job, fault)))
         elif child.stopping:
             return
         elif child.started:

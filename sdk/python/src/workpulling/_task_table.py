@@ -60,6 +60,13 @@ class Declaration(NamedTuple):
         return {"name": name} | {member: value for member, value in members if value is not None}
 
 
+def with_doubt(reason: str, headers: Mapping[str, str]) -> str:
+    """Warns whoever would redrive a crashed job that must not repeat, as the producer does after a worker's crash."""
+    if "attempts" in headers.get(APPLIED, "").split(","):
+        return f"the job may have done its work, and its task has one attempt: {reason}"
+    return reason
+
+
 def declaration_of(
     concurrency: int | None, per: str | None, rate: str | None, on_failure: str | None, attempts: int | None
 ) -> Declaration:
