@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/internal/base/timetext"
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // Content is a payload or a result.
@@ -59,7 +60,8 @@ type Cancellation struct {
 	// handler of a disconnected job may still run.
 	Restarted    int `json:"restarted,omitempty"`
 	Disconnected int `json:"disconnected,omitempty"`
-	// ForbiddenBatches counts the batches of the job that go on after Cancel, because they are another account's.
+	// Batches counts the batches of the job that Cancel has cancelled. ForbiddenBatches go on, because they are another account's.
+	Batches          int `json:"batches,omitempty"`
 	ForbiddenBatches int `json:"forbiddenBatches,omitempty"`
 }
 
@@ -161,11 +163,13 @@ func (f *Flow) ForceCancel(ctx context.Context, id, reason string) (Cancellation
 }
 
 func cancellationOf(job jobjson.Cancellation) Cancellation {
-	done := Cancellation{Cancelled: 1}
+	done := Cancellation{Batches: job.Batches, ForbiddenBatches: job.ForbiddenBatches}
+	hadEnded := job.Batches > 0 && job.State != queue.StatusCancelled
 	if job.CancelRequested {
-		done = Cancellation{Requested: 1}
+		done.Requested = 1
+	} else if !hadEnded {
+		done.Cancelled = 1
 	}
-	done.ForbiddenBatches = job.ForbiddenBatches
 	if job.HandlerMayStillRun {
 		done.Disconnected = 1
 	} else if job.HangPolicy != "" {

@@ -230,6 +230,9 @@ func (c cancellation) String() string {
 	if c.Disconnected > 0 {
 		text += fmt.Sprintf("Forced %s by disconnecting: a handler that ignores this may still run.\n", plural(c.Disconnected, "job"))
 	}
+	if c.Batches > 0 {
+		text += jobtext.BatchesStopped(c.Batches) + "\n"
+	}
 	if c.ForbiddenBatches > 0 {
 		text += jobtext.BatchesForbidden + "\n"
 	}
@@ -242,6 +245,8 @@ func (c cancellation) counts() string {
 		return "No unfinished job matches.\n"
 	case c.DryRun:
 		return fmt.Sprintf("Would cancel %s.\n", plural(c.Matched, "job"))
+	case c.Batches > 0 && c.Cancelled+c.Requested == 0: // their jobs had ended
+		return ""
 	case c.Requested == 0:
 		return fmt.Sprintf("Cancelled %s.\n", plural(c.Cancelled, "job"))
 	}
@@ -359,6 +364,7 @@ func cancelEach(ids []string, cancel func(id string) (client.Cancellation, error
 		one, failure := cancel(id)
 		total.Cancelled, total.Requested, err = total.Cancelled+one.Cancelled, total.Requested+one.Requested, errors.Join(err, failure)
 		total.Restarted, total.Disconnected = total.Restarted+one.Restarted, total.Disconnected+one.Disconnected
+		total.Batches += one.Batches
 		total.ForbiddenBatches += one.ForbiddenBatches
 	}
 	return total, err

@@ -107,16 +107,19 @@ func suspendTask(ctx context.Context, flow *client.Flow, task string) (outcome, 
 
 func cancelled(c client.Cancellation, err error) (outcome, error) {
 	var sentences []string
-	if c.Cancelled > 0 || c.Requested == 0 {
+	if c.Cancelled > 0 || c.Requested+c.Batches == 0 {
 		sentences = append(sentences, "Cancelled "+plural(c.Cancelled, "job")+".")
 	}
 	if c.Requested > 0 {
 		sentences = append(sentences, "Asked "+plural(c.Requested, "running job")+" to stop.")
 	}
+	if c.Batches > 0 {
+		sentences = append(sentences, jobtext.BatchesStopped(c.Batches))
+	}
 	if c.ForbiddenBatches > 0 {
 		sentences = append(sentences, jobtext.BatchesForbidden)
 	}
-	return counted(strings.Join(sentences, " "), c.Cancelled+c.Requested, err)
+	return counted(strings.Join(sentences, " "), c.Cancelled+c.Requested+c.Batches, err)
 }
 
 func retried(r *http.Request, c client.RetryCounts, err error) (outcome, error) {

@@ -188,6 +188,7 @@ func cancelSelected(ctx context.Context, r *http.Request, flow *client.Flow) (cl
 			defer mu.Unlock()
 			total.Cancelled += c.Cancelled
 			total.Requested += c.Requested
+			total.Batches += c.Batches
 			total.ForbiddenBatches += c.ForbiddenBatches
 			return unlessGone(err)
 		})

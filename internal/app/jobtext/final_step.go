@@ -27,6 +27,11 @@ func BatchesCancelled(batches int) string {
 	return "The cancellation includes " + flowstate.Count(batches, "unfinished fan-out", "unfinished fan-outs") + ", with all members and any final step."
 }
 
+// BatchesStopped follows a cancellation that has included batches of its jobs.
+func BatchesStopped(batches int) string {
+	return "Cancelled " + flowstate.Count(batches, "fan-out", "fan-outs") + ", with the unfinished members, the dead letters and any final step."
+}
+
 // WaitsForBatch reports whether a job is a final step that has not been released. Unlike a step in a
 // back-off, it has no start time.
 func WaitsForBatch(job client.Job) bool {
