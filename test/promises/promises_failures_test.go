@@ -28,9 +28,10 @@ var _ = addPromise("A failure job never overlaps its job, or a job of that uniqu
 
 var _ = addPromise("A failure job never starts after its job has succeeded.", noPair(func(_ *world, a, b *run) bool {
 	follows := b.isFailureJob && a.job == b.job && a.succeeded() && a.ended < b.began && a.number >= b.number
-	lostWithWorker := a.worker.killed.before(b.began) && !a.confirmed.before(b.began)
+	unreported := !a.confirmed.before(b.began)
+	lostWithWorker := unreported && a.worker.killed.before(b.began)
 	// The failure job of a hung handler is free to start, so it can cross the report of the success.
-	crossed := a.hungAt(b.beganAt) && b.beganAt.Equal(a.endedAt)
+	crossed := unreported && a.hungAt(b.beganAt)
 	return follows && !lostWithWorker && !crossed
 }))
 
