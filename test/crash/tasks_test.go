@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/test/prober"
 )
@@ -17,7 +18,7 @@ import (
 const accounts, jobsPerBooking = 4, 4
 
 // TestLimitedTasksSurviveKills checks that the jobs of an account do not overlap, and that each dead letter
-// gets one failure job and its callback, also if it is dropped or redriven at once.
+// gets one failure job and its callback, also if it is dropped at once. A redrive cancels that of the earlier death.
 func TestLimitedTasksSurviveKills(t *testing.T) { killUnderTasks(t, (*batchLedger).runBookings) }
 
 // booking is some jobs of one account. The app rejects the last.
@@ -29,6 +30,15 @@ type booking struct {
 }
 
 func (b *booking) rejected() prober.Job { return b.jobs[jobsPerBooking-1] }
+
+func (b *booking) mayBeOfLastDeath(failureJob string) bool {
+	for death := b.least; death <= b.most; death++ {
+		if failureJob == protocol.FailureJobID(protocol.FailedSequence(failureJob), death) {
+			return true
+		}
+	}
+	return false
+}
 
 func (l *batchLedger) runBookings(ctx context.Context, t *testing.T, chaos *Chaos, weights Weights) {
 	t.Helper()
@@ -49,7 +59,9 @@ func (l *batchLedger) runBookings(ctx context.Context, t *testing.T, chaos *Chao
 	checkAccounts(t, bookings, runs)
 	checkFailureJobs(t, bookings, runs)
 	l.calledBack.Range(func(key, _ any) bool {
-		if c, ok := key.(jobCallback); ok && c.State != queue.StatusConfirmed && c.State != queue.StatusDeadLettered {
+		c, ok := key.(jobCallback)
+		superseded := protocol.IsFailureJob(c.ID) && c.State == queue.StatusCancelled
+		if ok && c.State != queue.StatusConfirmed && c.State != queue.StatusDeadLettered && !superseded {
 			t.Errorf("the receiver got %+v", c)
 		}
 		return true
@@ -145,8 +157,8 @@ func checkFailureJobs(t *testing.T, bookings []*booking, runs []countedRun) {
 	for _, b := range bookings {
 		key := letter{b.rejected().MessageID(), b.rejected().SHA256()}
 		ids := failureJobs[key]
-		if len(ids) < b.least || len(ids) > b.most {
-			t.Errorf("%s has the failure jobs %q, want %d to %d", key.id, ids, b.least, b.most)
+		if !slices.ContainsFunc(ids, b.mayBeOfLastDeath) || len(ids) > b.most {
+			t.Errorf("%s has the failure jobs %q after %d to %d deaths", key.id, ids, b.least, b.most)
 		}
 		delete(failureJobs, key)
 		total += len(ids)
