@@ -83,6 +83,8 @@ func outboxKeepsARowWhoseJobIsBeingCancelled(t *testing.T, server *postgreSQL) {
 	b.insert(id, "", "", cancellation)
 	b.insert(id, "running", "", nil)
 	b.awaitPayloadsAside("running")
+	// While the source holds that row, it deletes it only with the replacement's row.
+	b.until("the source to let the row go", func() bool { return strings.Contains(b.status().GetSetAsideMessage(), "was cancelled") })
 	b.insert(id, "replaced", "", replacement)
 	b.awaitText("SELECT string_agg(payload, ' ') FROM "+outbox.DefaultTable, "replaced")
 	end()
