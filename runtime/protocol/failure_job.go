@@ -22,9 +22,12 @@ func FailureJobID(seq int64, death int) string {
 // that of a failure job whose dead letter is older than format 7.
 func FailedSequence(id string) int64 {
 	link, isFailureJob := strings.CutPrefix(id, FailureJobPrefix)
+	if !isFailureJob { // each new job comes here, and a failed parse allocates
+		return 0
+	}
 	number, _, isLinked := strings.Cut(link, ".")
 	seq, err := strconv.ParseInt(number, 10, 64)
-	if !isFailureJob || !isLinked || err != nil {
+	if !isLinked || err != nil {
 		return 0
 	}
 	return max(seq, 0)
