@@ -41,6 +41,27 @@ var features = []struct {
 }
 
 var featureSnapshots = []scenario{
+	{"a name from before format 7 is read with its key", func(f *fixture) {
+		f.storeTyped("tenant", "report", protocol.Schedule{Unique: 7, Key: "acme"})
+		f.storeTyped("default key", "report", protocol.Schedule{Unique: 7, Key: "report"})
+		dead := f.storeTyped("dead", "report", protocol.Schedule{Unique: 8, Key: "acme"})
+		f.deadLetter("bad", dead)
+		old := f.export(nil)
+		for i := range old.Records {
+			old.Records[i].NameHasKey = false
+			old.Records[i].Deaths = 0
+		}
+		g := f.emptyQueue()
+		g.fails("importing", g.restore(old, nil), nil)
+		rows := g.load()
+		g.equal("names", []protocol.KeyHash{rows[0].Schedule.Unique, rows[1].Schedule.Unique}, []protocol.KeyHash{protocol.NameInKey(7, "acme"), 7})
+		g.equal("it is legacy", rows[0].LegacyName, true)
+		name := protocol.NameInKey(8, "acme")
+		g.equal("dead keys", g.state.DeadKeys, []queue.DeadKey{{Key: protocol.HashKey("acme"), StoreSeq: 3, Unique: name, Legacy: true}})
+		g.redrive(dead)
+		redriven := g.reopen()[2]
+		g.equal("after a redrive", []any{redriven.Schedule.Unique, redriven.LegacyName}, []any{name, false})
+	}},
 	{"an export carries every feature", func(f *fixture) {
 		ids := f.useEveryFeature()
 		all := func(f *fixture) (all []any) {
