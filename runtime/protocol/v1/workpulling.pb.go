@@ -4230,6 +4230,8 @@ type FlowStats struct {
 	IncompleteBatches int64  `protobuf:"varint,116,opt,name=incomplete_batches,json=incompleteBatches,proto3" json:"incomplete_batches,omitempty"`
 	// limited_tasks are sorted by name.
 	LimitedTasks []*LimitedTask `protobuf:"bytes,117,rep,name=limited_tasks,json=limitedTasks,proto3" json:"limited_tasks,omitempty"`
+	// applies_tasks is no longer used.
+	AppliesTasks bool `protobuf:"varint,118,opt,name=applies_tasks,json=appliesTasks,proto3" json:"applies_tasks,omitempty"`
 	// lost_outbox is the last day on which the flow had an outbox source, as in 2026-01-31. It is empty
 	// if the flow has one now, or has had none for a week.
 	LostOutbox string `protobuf:"bytes,125,opt,name=lost_outbox,json=lostOutbox,proto3" json:"lost_outbox,omitempty"`
@@ -4871,6 +4873,13 @@ func (x *FlowStats) GetLimitedTasks() []*LimitedTask {
 		return x.LimitedTasks
 	}
 	return nil
+}
+
+func (x *FlowStats) GetAppliesTasks() bool {
+	if x != nil {
+		return x.AppliesTasks
+	}
+	return false
 }
 
 func (x *FlowStats) GetLostOutbox() string {
@@ -7259,7 +7268,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xb9\x1f\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xc9\x1f\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -7355,14 +7364,15 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0fresults_at_risk\x18q \x01(\tR\rresultsAtRisk\x12)\n" +
 	"\x10incomplete_batch\x18s \x01(\tR\x0fincompleteBatch\x12-\n" +
 	"\x12incomplete_batches\x18t \x01(\x03R\x11incompleteBatches\x12@\n" +
-	"\rlimited_tasks\x18u \x03(\v2\x1b.workpulling.v1.LimitedTaskR\flimitedTasks\x12\x1f\n" +
+	"\rlimited_tasks\x18u \x03(\v2\x1b.workpulling.v1.LimitedTaskR\flimitedTasks\x12#\n" +
+	"\rapplies_tasks\x18v \x01(\bR\fappliesTasks\x12\x1f\n" +
 	"\vlost_outbox\x18} \x01(\tR\n" +
 	"lostOutbox\x129\n" +
 	"\x18shortened_window_seconds\x18\x8c\x01 \x01(\x03R\x16shortenedWindowSeconds\x12*\n" +
 	"\x10damaged_metadata\x18\x8d\x01 \x01(\x03R\x0fdamagedMetadata\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01J\x04\bv\x10wR\rapplies_tasks\"\xaf\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xaf\x01\n" +
 	"\bHeldStep\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x1f\n" +
 	"\vdead_letter\x18\x02 \x01(\tR\n" +
