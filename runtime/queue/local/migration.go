@@ -53,6 +53,9 @@ func (q *Queue) migrate(ctx context.Context) error {
 		{"other finished jobs", m.summaries},
 	} {
 		m.after = 0
+		if _, err := exclusively(ctx, q, func() (int, error) { return 0, q.repackNow() }); err != nil {
+			return err
+		}
 		for total := 0; ; {
 			n, err := exclusively(ctx, q, func() (int, error) { return q.migrateChunk(step) })
 			if err != nil {
@@ -67,6 +70,16 @@ func (q *Queue) migrate(ctx context.Context) error {
 	}
 	_, err = exclusively(ctx, q, func() (int, error) { return 0, q.finishMigration(m) })
 	return err
+}
+
+// repackNow needs the committer. Each step splits the full pages of a bucket, and the next needs their room.
+func (q *Queue) repackNow() error {
+	if err := q.flushAll(); err != nil {
+		return err
+	}
+	q.repacker.pause = 0
+	q.repack()
+	return nil
 }
 
 // migrateChunk needs the committer. On a full volume it flushes each chunk, which frees more than it takes.
@@ -116,16 +129,23 @@ func (m *migration) types(b bucket) func(*draft, int) (int, error) {
 			n++
 			m.after = e.StoreSeq
 			c, changed := ledger.MigrateType(e, t.headers(e.StoreSeq))
-			if changed && d.nearlyExhausted() {
-				m.lacksTypes = true
-			} else if changed {
-				d.spend(2 * int64(len(c.After.Details.Type)))
+			if changed && m.allocateType(d, c.After.Details.Type) {
 				d.apply(&c, nil)
 			}
 			return n < limit, nil
 		})
 		return n, err
 	}
+}
+
+// allocateType reports whether a type has room. If not, it waits for a later load, so that jobs can run now.
+func (m *migration) allocateType(d *draft, jobType string) bool {
+	if d.nearlyExhausted() {
+		m.lacksTypes = true
+		return false
+	}
+	d.spend(2 * int64(len(jobType)))
+	return true
 }
 
 // headers reads only the parts of a job that hold its headers. It returns nil if they are damaged.
@@ -167,7 +187,6 @@ func (m *migration) eachNumber(d *draft, k kind, limit int, visit func(number in
 	return n, err
 }
 
-// callbacks leaves out the type if that finds no room, because a callback without it is better than none.
 func (m *migration) callbacks(d *draft, limit int) (int, error) {
 	read := attachmentReader(d.attachment)
 	return m.eachNumber(d, kindCallback, limit, func(number int64) error {
@@ -177,8 +196,7 @@ func (m *migration) callbacks(d *draft, limit int) (int, error) {
 		}
 		summary, _ := read(metadataKey(ledger.SummaryKey(c.StoreSeq)))
 		changed, err := ledger.MigrateCallback(d, &c, summary)
-		if changed && !d.nearlyExhausted() {
-			d.spend(2 * int64(len(c.Type)))
+		if changed && m.allocateType(d, c.Type) {
 			d.attach(attachment{kindCallback.key(number), ledger.AppendCallback(nil, &c)})
 		}
 		return err
@@ -247,8 +265,11 @@ func (m *migration) summaries(d *draft, limit int) (n int, _ error) {
 		if err != nil {
 			return 0, err
 		}
+		isSummary := summary.Key == ledger.SummaryKey(m.after)
 		if found { // it takes less than the summary frees
 			d.apply(&c, nil)
+		} else if isSummary && m.lacksTypes { // it may have the only copy of a callback's type
+			continue
 		}
 		d.metadata = append(d.metadata, attachment{attachmentKey: metadataKey(summary.Key)})
 		d.changed = true

@@ -162,6 +162,27 @@ func TestAFullVolumeIsMigratedAndWorkedOff(t *testing.T) {
 	worksOff(t, q, dir, after)
 }
 
+func TestTypesThatFindNoRoomAreAddedByALaterLoad(t *testing.T) {
+	t.Parallel()
+	before, after := migrationtest.Jobs(400)
+	volume := smallVolume(t, 24)
+	dir := filepath.Join(volume, "queue")
+	writeFormat5(t, dir, before)
+	q := openHasty(t, dir)
+	must(t, local.Drain(q))
+	local.LeaveRoom(q, 350<<10)
+	release := queuetest.Fill(t, volume)
+	load(t, q)
+	var tight migrationtest.Contents
+	must(t, q.Export(t.Context(), tight.Read))
+	if !slices.ContainsFunc(tight.Callbacks, func(c queue.Callback) bool { return c.Type == "" }) {
+		t.Fatal("every type has found room: this test tests nothing")
+	}
+	must(t, q.Close())
+	release()
+	worksOff(t, openHasty(t, dir), dir, after)
+}
+
 // BenchmarkMigration reports how long a million finished tasks keep a flow from loading. Run it with -benchtime 1x.
 func BenchmarkMigration(b *testing.B) {
 	dir := b.TempDir()

@@ -25,7 +25,7 @@ type repacker struct {
 // repackedBuckets are those that jobs leave or enter in any order.
 var repackedBuckets = [][]byte{
 	bucketJobs, bucketRows, bucketTombs, bucketDead, bucketIDs,
-	[]byte(attachmentBuckets[kindDetails]), []byte(attachmentBuckets[kindMetadata]),
+	[]byte(attachmentBuckets[kindDetails]), []byte(attachmentBuckets[kindMetadata]), []byte(attachmentBuckets[kindCallback]),
 }
 
 // repack makes room on a full volume by moving records together. Jobs that end out of order leave
