@@ -38,6 +38,13 @@ func (b *binding) hasFreeSlot() bool { return b.standby() > b.queueLength() }
 // usedUp reports whether the job's latest delivery has taken its only start.
 func (g *onceGuard) usedUp(j *job) bool { return j.once && g.applies(j) }
 
+// warnOfWork adds reasonMayHaveRun to the reason of a try that has ended without the handler's answer.
+func (g *onceGuard) warnOfWork(j *job) {
+	if g.usedUp(j) {
+		j.reason = protocol.ClipReason(reasonMayHaveRun + ": " + j.reason)
+	}
+}
+
 // intercept takes a job out of the dispatch if it may have had its start, and reports whether it did.
 func (g *onceGuard) intercept(now Now, j *job) bool {
 	switch {

@@ -42,6 +42,7 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 		s.jobs.requeue(j)
 	case started && p.terminating && j.cancel == notCancelled:
 		j.reason = "the worker's drain cut the job off: the worker was lost"
+		s.once.warnOfWork(j)
 		s.recordAttempt(now, j, p, protocol.Settlement{Outcome: protocol.Delayed, Reason: j.reason})
 		s.drained(now, j, p, 0)
 	case started:
@@ -63,6 +64,7 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 
 // crashed counts a try that ended with its worker.
 func (s *settler) crashed(now Now, j *job, p *pod) {
+	s.once.warnOfWork(j)
 	s.recordAttempt(now, j, p, protocol.Settlement{Outcome: protocol.Nacked})
 	if j.cancel != notCancelled {
 		s.endCancelled(j)

@@ -88,9 +88,9 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		j.reason = reasonOf(m)
 		j.mayHaveRun = true
 	}
-	unanswered := m.Interrupted || m.Outcome == protocol.Abandoned
-	if unanswered && s.once.usedUp(j) {
-		j.reason = protocol.ClipReason(reasonMayHaveRun + ": " + j.reason)
+	cutOff := m.Outcome == protocol.Delayed && m.Drained && !m.AskedDelay
+	if cutOff || m.Interrupted || m.Outcome == protocol.Abandoned {
+		s.once.warnOfWork(j)
 	}
 	if m.Outcome == protocol.Nacked || m.Outcome == protocol.Abandoned {
 		j.reason = s.withAttemptLimit(j.reason, m.MaxAttempts)
@@ -126,8 +126,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	}
 	switch m.Outcome {
 	case protocol.Confirmed:
-		s.keepResult(j, m.Output, m.Reason)
-		s.end(j, false)
+		s.succeed(now, j, m.Output, m.Reason)
 	case protocol.Rejected:
 		j.Attempts++
 		s.end(j, true)
@@ -141,7 +140,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.failed(now, j, s.backoffRange(m.Backoff))
 	case protocol.Delayed:
 		s.bindings.release(b, j)
-		if cutOff := m.Drained && !m.AskedDelay; !cutOff {
+		if !cutOff {
 			s.once.giveBack(j)
 		}
 		if m.Drained {
@@ -346,6 +345,11 @@ func (s *settler) finish(now Now, by *binding, j *job, reason string, answer *pr
 		s.breakers.judge(now, by, j, protocol.Confirmed)
 		s.recordAttempt(now, j, by.pod, protocol.Settlement{Outcome: protocol.Confirmed})
 	}
+	s.succeed(now, j, answer, reason)
+}
+
+func (s *settler) succeed(now Now, j *job, answer *protocol.Output, reason string) {
+	s.cancelFailureJob(now, j)
 	s.keepResult(j, answer, reason)
 	s.end(j, false)
 }

@@ -19,6 +19,18 @@ func (s *settler) supersede(j *job) {
 	s.endCancelled(j)
 }
 
+// cancelFailureJob is for a job that a try from before its redrive has finished. Its failure job may still
+// run, and if that fails, no waiting job of the name is left to supersede it.
+func (s *settler) cancelFailureJob(now Now, j *job) {
+	deaths := s.jobs.lives[j.Seq]
+	if deaths == 0 {
+		return
+	}
+	if running := s.jobs.named(protocol.FailureJobID(j.Seq, int(deaths))); running != nil {
+		s.cancel(now, CancelRequested{Refs: []queue.JobRef{running.Ref()}, Audit: "by the producer: its job has succeeded after all"})
+	}
+}
+
 // supersedeLetters asks the host to cancel the dead letters that newer jobs wait for.
 func (s *settler) supersedeLetters() {
 	for _, outdated := range s.jobs.backlog.Keys().OutdatedLetters() {

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -132,7 +133,7 @@ func (s *streamSpans) close() {
 	s.open = nil
 }
 
-// reasonWorkerLost is the Controller's reason for an attempt whose worker could not report its end.
+// reasonWorkerLost ends the Controller's reason for an attempt whose worker could not report its end.
 const reasonWorkerLost = "the worker was lost while it ran the job"
 
 const (
@@ -154,7 +155,7 @@ func (p *Producer) traceFailures(todo *delivery.Todo) {
 		}
 	}
 	for _, f := range todo.Failures {
-		if f.Reason == reasonWorkerLost {
+		if strings.HasSuffix(f.Reason, reasonWorkerLost) {
 			queue(tracing.Failure{MessageID: f.Ref.MessageID, Sequence: f.Ref.StoreSeq, LostAttempt: f.Attempt})
 		}
 	}

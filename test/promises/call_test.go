@@ -49,6 +49,8 @@ type call struct {
 	turn     int
 	calledAt time.Time
 	batch    *batch
+	// payload is nil unless a file has given the arguments their form.
+	payload []byte
 	// isRow says that it was written to the outbox, and isReplacement that it asked to replace a job.
 	isRow, isReplacement bool
 	// repeat sends the same request again. It is nil if that would not be a repeat.
@@ -108,7 +110,10 @@ func (c *call) asJob() protocol.Job {
 	set(protocol.HeaderExpires, c.calledAt.Add(c.expires).Format(time.RFC3339Nano), c.expires > 0)
 	set(protocol.HeaderUnique, protocol.UniqueNamePrefix+c.unique, c.unique != "")
 	set(protocol.HeaderUnique, uniqueContent, c.unique == uniqueContent)
-	payload := fmt.Appendf(nil, `{"account":%s,"region":%q}`, cmp.Or(c.account, "0"), c.region)
+	payload := c.payload
+	if payload == nil {
+		payload = fmt.Appendf(nil, `{"account":%s,"region":%q}`, cmp.Or(c.account, "0"), c.region)
+	}
 	return protocol.Job{MessageID: cmp.Or(c.id, fmt.Sprint("job-", c.number)), Headers: headers, Payload: payload}
 }
 

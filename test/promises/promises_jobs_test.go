@@ -3,6 +3,7 @@ package promises
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -109,6 +110,20 @@ func (c *call) redriven(from, to tick) bool {
 
 var _ = addPromise("A task with one attempt starts once, unless it delays itself or is redriven.", noJobPair(func(_ *world, a, b *run) bool {
 	return a.call == b.call && a.task == taskOnce && a.outcome != protocol.Delayed && !a.redriven(a.began, b.began)
+}))
+
+var _ = addPromise("If a task with one attempt ends without an answer, its dead letter says that the work may be done.", eachRun(func(w *world, r *run) error {
+	answered := r.outcome != protocol.Abandoned && r.endedAt.Sub(r.beganAt) <= handlerTimeout
+	isLast := !r.redriven(r.began, w.now()) && r.heir == nil
+	if r.task != taskOnce || answered || !isLast {
+		return nil
+	}
+	return first(w.list(queue.StatusDeadLettered), func(letter endpoint.JobSummary) error {
+		if letter.MessageID == r.job && !strings.Contains(letter.Reason, "may have done its work") {
+			return fmt.Errorf("that of %s says %q", r, letter.Reason)
+		}
+		return nil
+	})
 }))
 
 var _ = addPromise("Status counts the dead letters that the list shows.", func(w *world) error {

@@ -24,6 +24,14 @@ func TestScriptsThatHaveFoundFaults(t *testing.T) {
 		"cancelling a parent ends the dead letters of its batch, and a late success still ends their failure jobs": {
 			maxAttempts: 1, steps: []step{call(options{task: taskCharge}), fanOut, passTimeout, {verb: "cancel a parent"}},
 		},
+		"a late success after a redrive ends the failure job that is running": {
+			maxAttempts: 3, steps: []step{
+				call(options{task: taskOnce}), {verb: "wait", choice: 2}, {verb: "redrive"}, {verb: "succeed"}, {verb: "fail"},
+			},
+		},
+		"a lost worker leaves a warning in the dead letter of a task with one attempt": {
+			maxAttempts: 3, steps: []step{call(options{task: taskOnce}), {verb: "kill"}, {verb: "kill"}},
+		},
 		"a drop on a full volume keeps the failure job": {
 			maxAttempts: 1, steps: []step{call(options{task: taskCharge}), {verb: "fill the volume"}, {verb: "fail"}, {verb: "drop"}},
 		},
