@@ -14,6 +14,10 @@ type search struct {
 	tracker *Tracker
 	by      Canceller
 	visited map[int64]bool
+	// ordered has the ids of batches that need no visit, because their stops reach what is below them.
+	ordered map[string]bool
+	// deep makes it go on through unfinished batches too.
+	deep bool
 	// found has the parent of each batch that the canceller may stop, by the batch's id.
 	found map[string]queue.JobRef
 	// forbidden counts the others.
@@ -38,7 +42,7 @@ func (s *search) below(ctx context.Context, parents []queue.JobRef) error {
 func (s *search) visit(ctx context.Context, parent queue.JobRef, number int64) error {
 	x := s.tracker.begin(ctx)
 	b := x.batch(number)
-	if b == nil || b.Parent != parent.MessageID || s.visited[number] {
+	if b == nil || b.Parent != parent.MessageID || s.visited[number] || s.ordered[b.ID()] {
 		return x.err
 	}
 	s.visited[number] = true
@@ -46,9 +50,9 @@ func (s *search) visit(ctx context.Context, parent queue.JobRef, number int64) e
 	switch {
 	case x.err != nil:
 		return x.err
-	case unfinished && allowed:
+	case unfinished && allowed && !s.deep:
 		s.found[b.ID()] = parent
-	case unfinished:
+	case unfinished && !allowed:
 		s.forbidden++
 	case allowed:
 		return s.tracker.eachPageOfJobs(ctx, b, s.by, func(jobs []queue.JobRef) error { return s.below(ctx, jobs) })
@@ -110,6 +114,17 @@ func refIfCanRun(id string, sequence int64, state string) queue.JobRef {
 func (t *Tracker) anyIsParent(jobs []queue.JobRef) bool {
 	isParent := func(job queue.JobRef) bool { return len(t.numbersOf(job.MessageID)) > 0 }
 	return t.hasParents() && slices.ContainsFunc(jobs, isParent)
+}
+
+// countForbidden counts the unfinished batches at any depth that the canceller may not stop. An error ends the count.
+func (t *Tracker) countForbidden(ctx context.Context, jobs []queue.JobRef, by Canceller) int {
+	if by.AnyOwner {
+		return 0
+	}
+	s := t.newSearch(by)
+	s.deep = true
+	_ = s.below(ctx, jobs)
+	return s.forbidden
 }
 
 // UnfinishedBatches counts the batches that the cancellation of the job with an id would stop. An error ends the count.

@@ -52,7 +52,10 @@ type Stopped struct {
 func (t *Tracker) CancelParents(ctx context.Context, jobs []queue.JobRef, by func() Canceller, cancel func() error) (Stopped, error) {
 	stopped, err := t.cancelParents(ctx, jobs, by, cancel)
 	if stopped.Batches > 0 {
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+		defer cancel()
 		t.awaitStops(ctx)
+		stopped.Forbidden = max(stopped.Forbidden, t.countForbidden(ctx, jobs, by()))
 	}
 	return stopped, err
 }
@@ -84,6 +87,8 @@ func (t *Tracker) CancelDescendants(ctx context.Context, b *Batch, by func() Can
 		return err
 	})
 	if len(ordered) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+		defer cancel()
 		t.awaitStops(ctx)
 	}
 	return err
@@ -98,14 +103,13 @@ func (t *Tracker) orderStops(ctx context.Context, jobs []queue.JobRef, by func()
 	}
 	_ = t.Flush(ctx) // on a full queue the counts lag, but err towards unfinished
 	s := t.newSearch(by())
+	s.ordered = ordered
 	if err := s.below(ctx, jobs); err != nil {
 		return 0, err
 	}
 	orders := map[string]*stop{}
 	for id, parent := range s.found {
-		if !ordered[id] {
-			orders[id] = &stop{By: s.by, Parent: parent}
-		}
+		orders[id] = &stop{By: s.by, Parent: parent}
 	}
 	if err := t.storeStops(ctx, orders); err != nil {
 		return 0, err
@@ -170,10 +174,8 @@ func (t *Tracker) loadStops(ctx context.Context) error {
 	return err
 }
 
-// awaitStops returns when no order is left, or after stopTimeout.
+// awaitStops returns when no order is left, or the context has ended.
 func (t *Tracker) awaitStops(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
 	for {
 		t.mu.Lock()
 		pending, roundEnded := len(t.stops), t.stopRound

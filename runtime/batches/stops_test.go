@@ -88,7 +88,7 @@ func TestCancellingAParentStopsItsBatches(t *testing.T) {
 			before:    func(f *flow) { succeed(f, "a", "b", mayStep) },
 			meanwhile: func(f *flow) { f.must(f.submitFor("parent", "ann", "june", "c")) },
 		},
-		"another account's batches": {stopped: Stopped{Batches: 1, Forbidden: 1}, cancelled: "parent a b step", before: func(f *flow) {
+		"another account's batches": {stopped: Stopped{Batches: 1, Forbidden: 2}, cancelled: "parent a b step", before: func(f *flow) {
 			f.must(f.submitFor("parent", "bob", "june", "c"))
 			f.must(f.submitFor("a", "bob", "july", "d"))
 		}},
