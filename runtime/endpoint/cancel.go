@@ -174,9 +174,23 @@ func (r *jobRequests) pageToCancel(ctx context.Context, q JobQuery) (JobPage, er
 	return r.listStored(ctx, q)
 }
 
-func (r *jobRequests) cancelEach(ctx context.Context, all []queue.JobRef, audit string) (done BulkCancellation, err error) {
+func (r *jobRequests) cancelEach(ctx context.Context, refs []queue.JobRef, audit string) (done BulkCancellation, err error) {
+	infos, err := r.cancelAndDescribe(ctx, refs, audit)
+	for _, info := range infos {
+		switch info.Status {
+		case queue.StatusCancelled:
+			done.Cancelled++
+		case queue.StatusStored:
+			done.Requested++
+		}
+	}
+	return done, err
+}
+
+// cancelAndDescribe returns the jobs, in the order of all, once their cancellations are durable.
+func (r *jobRequests) cancelAndDescribe(ctx context.Context, all []queue.JobRef, audit string) ([]queue.JobInfo, error) {
 	if err := r.queue.require("cancelling"); err != nil {
-		return done, err
+		return nil, err
 	}
 	refs := slices.Clone(all)
 	if err := r.until(ctx, "cancelling jobs", func() bool {
@@ -187,16 +201,7 @@ func (r *jobRequests) cancelEach(ctx context.Context, all []queue.JobRef, audit 
 		})
 		return len(refs) == 0
 	}); err != nil {
-		return BulkCancellation{}, err
+		return nil, err
 	}
-	infos, err := describeEach(ctx, r.queue, all, func(ref queue.JobRef) int64 { return ref.StoreSeq })
-	for _, info := range infos {
-		switch info.Status {
-		case queue.StatusCancelled:
-			done.Cancelled++
-		case queue.StatusStored:
-			done.Requested++
-		}
-	}
-	return done, err
+	return describeEach(ctx, r.queue, all, func(ref queue.JobRef) int64 { return ref.StoreSeq })
 }

@@ -49,12 +49,9 @@ func (d *deadLetters) supersede(ctx context.Context, a delivery.SupersedeLetter)
 
 // cancelInAnyState cancels jobs, and also those of them that are dead letters. The failure jobs of those still run.
 func (d *deadLetters) cancelInAnyState(ctx context.Context, refs []queue.JobRef, audit string) error {
-	if _, err := d.requests.cancelEach(ctx, refs, audit); err != nil {
-		return err
-	}
-	jobs, err := d.queue.DescribeJobs(ctx, sequences(refs))
+	jobs, err := d.requests.cancelAndDescribe(ctx, refs, audit)
 	if err != nil {
-		return queueError("cancelling dead letters", err)
+		return err
 	}
 	var group errgroup.Group
 	group.SetLimit(concurrentSupersessions)
