@@ -95,7 +95,7 @@ var table = [Reasons]Meaning{
 	TaskRate:        {Blocked, SlotInTurn, NoTime, "its task's rate limit"},
 	TaskSuspended:   {Blocked, NoSlot, NoTime, "its suspended task to be resumed"},
 	TaskValue:       {Blocked, SlotInTurn, NoTime, "its task's concurrency limit for the value of its argument"},
-	Unique:          {Blocked, SlotInTurn, NoTime, "the earlier job of its unique name"},
+	Unique:          {Blocked, SlotInTurn, NoTime, "its failure job, or the earlier job of its unique name"},
 }
 
 // Meaning returns the reason's row of the table.

@@ -220,18 +220,30 @@ func (d draft) submit(ctx context.Context, flow *client.Flow, event client.Event
 // checkReplaceable returns an error that says what has become of the job, unless it can be replaced.
 func (d draft) checkReplaceable(ctx context.Context, flow *client.Flow) error {
 	job, err := flow.Job(ctx, d.JobID)
-	var cause string
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case job.Sequence != d.Sequence:
-		cause = "Another job has taken this id since the form opened. Open the job again to edit that one."
-	case job.State == "confirmed":
-		cause = "The job has succeeded meanwhile. To run it again, submit it under a new id."
-	case job.Phase == "running":
-		cause = "The job is running. Cancel it or wait until it fails, and then send this form again."
-	default:
-		return nil
 	}
-	return &client.Error{Kind: client.ErrConflict, Message: "Nothing was submitted. " + cause}
+	if cause := d.conflictWith(job); cause != "" {
+		return &client.Error{Kind: client.ErrConflict, Message: "Nothing was submitted. " + cause}
+	}
+	return nil
+}
+
+// conflictWith says why the draft cannot replace its job any more, or is empty.
+func (d draft) conflictWith(job client.Job) string {
+	const callAgain = "If your arguments should still run, call the task again."
+	wasEnded := job.State == "cancelled" || job.State == "dropped"
+	switch {
+	case job.Sequence != d.Sequence:
+		return "The job has got other arguments since the form opened. Open the job again to edit those."
+	case job.State == "confirmed":
+		return "The job has succeeded meanwhile. To run it again, submit it under a new id."
+	case d.Unique && wasEnded:
+		return "The job was " + job.State + " meanwhile. A newer call of its unique name may have run, and this form would undo that. " + callAgain
+	case d.Unique && job.Phase == "running":
+		return "The job is running. " + callAgain
+	case job.Phase == "running":
+		return "The job is running. Cancel it or wait until it fails, and then send this form again."
+	}
+	return ""
 }

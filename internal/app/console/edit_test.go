@@ -62,6 +62,25 @@ func TestRunningAgainMakesAnUnrelatedJob(t *testing.T) {
 	}
 }
 
+func TestAnOpenFormCannotUndoANewerCall(t *testing.T) {
+	for _, c := range []struct {
+		state           string
+		unique, refused bool
+	}{
+		{"dead-lettered", true, false},
+		{"stored", true, false},
+		{"cancelled", true, true},
+		{"dropped", true, true},
+		{"cancelled", false, false},
+		{"dropped", false, false},
+	} {
+		d := draft{Unique: c.unique, Sequence: 7}
+		if cause := d.conflictWith(client.Job{State: c.state, Sequence: 7}); (cause != "") != c.refused {
+			t.Errorf("%+v: %q", c, cause)
+		}
+	}
+}
+
 func TestEditedJSONMustParse(t *testing.T) {
 	const original = `{"customer": 7`
 	d := draft{Payload: []byte(original)}
