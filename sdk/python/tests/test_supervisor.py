@@ -139,8 +139,10 @@ def test_a_crash_keeps_the_end_of_its_own_log_and_the_traceback_of_its_own_fault
     for job, printed in ((crowded, "no newline\n"), (flood, 500 * "flood\n"), (in_loop, "async\n")):
         before, _, traceback = kept_log(job).partition(fault)
         assert before == printed or (job is flood and before.endswith(printed))
-        assert "in string_at" in traceback.splitlines()[1]
         eventually(lambda job=job: f"[job {job.id}] Current thread" in shop.log())
+        # Python 3.14 ends its list of threads at one that looks freed. Only the C stack is then left to keep.
+        is_cut_short = f"[job {job.id}] <freed thread state>" in shop.log()
+        assert ("Binary file" if is_cut_short else "in string_at") in traceback.splitlines()[1]
     assert kept_log(forked).startswith("forked\n") and fault not in kept_log(forked)  # Python may warn of the fork
     eventually(lambda: "in crash_a_fork" in shop.log())
 

@@ -55,6 +55,7 @@ def test_a_capture_merges_the_calls_of_one_name():
         assert other.options(unique="7").submit() != named
         equal = index.options(unique=True).submit(a=1, b=2)
         assert index.options(unique=True, priority="high").submit(b=2, a=1) == equal
+        assert index.options(unique=True, key="index").submit(a=1, b=2) == equal
         assert index.options(unique=True, key="k").submit(a=1, b=2) != equal
         assert index.options(unique=True).submit(a=True, b=2) != equal
         assert (len(jobs.submitted), jobs.submitted[0].payload) == (5, {"body": "final"})

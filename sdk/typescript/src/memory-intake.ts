@@ -93,7 +93,8 @@ const ALIAS_OF_STATE: Partial<Record<string, string>> = {
 
 /** Is undefined unless the job is unique. */
 function uniqueNameOf(job: Submission): string | undefined {
-  const { "workpulling-unique": name, "workpulling-key": key } = job.headers;
+  // A key that is the task's name counts as none.
+  const { "workpulling-unique": name, "workpulling-key": key = job.type } = job.headers;
   return name && canonical(name === "true" ? [job.type, key, decodeResult(job)] : [job.type, key, name]);
 }
 

@@ -53,6 +53,7 @@ test("a capture merges equal unique calls until the job starts or is cancelled",
   assert.equal((await index.submit(7)).id, first.id);
   await index.submit(8);
   assert.equal((await index.submit(7, { delay: 5 })).id, first.id);
+  assert.equal((await index.submit(7, { key: "index" })).id, first.id);
   await index.submit(7, { key: "k" });
   await index.submit(7, { unique: false });
   assert.equal(jobs.submitted.length, 4);

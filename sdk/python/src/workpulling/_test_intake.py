@@ -105,9 +105,10 @@ class StoredJob:
     @functools.cached_property
     def _given_name(self) -> Hashable:
         name = self.headers.get("Workpulling-Unique")
+        key = self.options.get("key") or self.type  # a key that is the task's name counts as none
         if name != "true":
-            return name and (self.flow, self.type, self.options.get("key"), name)
-        return self.flow, self.type, self.options.get("key"), canonical(self.payload)
+            return name and (self.flow, self.type, key, name)
+        return self.flow, self.type, key, canonical(self.payload)
 
     @property
     def phase(self) -> Phase | None:
