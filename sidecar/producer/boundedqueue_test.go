@@ -65,6 +65,36 @@ func TestALoadThatDoesNotFitFailsWithTheRemedy(t *testing.T) {
 	}
 }
 
+func TestFailureJobsHaveRoomAfterOtherJobsAreRefused(t *testing.T) {
+	// A forced collection would forget an admitted amount, so real memory fills the budget. It is never touched.
+	const used = 1 << 30
+	ballast := make([]byte, used)
+	runtime.GC()
+	ordinary, failure := "2", protocol.FailureJobID(1, 1)
+	for _, c := range []struct {
+		percentUsed int64
+		ids         []string
+		refused     bool
+	}{
+		{50, []string{ordinary}, false},
+		{66, []string{ordinary}, true},
+		{66, []string{failure}, false},
+		{66, []string{failure, ordinary}, true},
+		{85, []string{failure}, true},
+	} {
+		q, epoch := filledQueue(t, queueMemory, 1, used/c.percentUsed*100, nil)
+		q.budget.Exceeds(100) // measures the heap
+		batch := queue.Batch{Cursor: 1}
+		for _, id := range c.ids {
+			batch.Stores = append(batch.Stores, queue.StoreRequest{Job: protocol.Job{MessageID: id, Payload: []byte("x")}})
+		}
+		if _, err := q.Apply(t.Context(), epoch, batch); (err != nil) != c.refused {
+			t.Errorf("%v with %d %% in use: %v", c.ids, c.percentUsed, err)
+		}
+	}
+	runtime.KeepAlive(ballast)
+}
+
 func TestAFullMemoryQueueKeepsNoDetailsOfFailures(t *testing.T) {
 	type kept struct {
 		Attempts, History int
