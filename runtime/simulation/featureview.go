@@ -182,7 +182,9 @@ func (v *featureView) mayRunBeside(f *life, counts func(*deliveryView) bool) (ot
 		}
 		d := v.dispatch.latest[other.ref.MessageID]
 		g := v.recovery.guarded(other.ref, "")
-		if d != nil && d.ref == other.ref && !d.heard && v.workers.alive(d.binding) || d == nil && g != nil && g.run != nil && !g.run.done {
+		isBound := d != nil && d.ref == other.ref && !d.heard && v.workers.alive(d.binding) && !v.tookBackUnsent(d)
+		runsUnclaimed := d == nil && g != nil && g.run != nil && !g.run.done
+		if isBound || runsUnclaimed {
 			others = append(others, other)
 		}
 	}

@@ -22,6 +22,20 @@ func (v *taskView) noteUnsent() {
 	}
 }
 
+// tookBackUnsent reports whether the controller has withdrawn a delivery that it never sent. No message
+// says so while its worker has no stream.
+func (v *featureView) tookBackUnsent(view *deliveryView) bool {
+	if !view.unsent || view.binding.conn != 0 {
+		return false
+	}
+	for _, d := range v.p.machine.Unsent() {
+		if d.StoreSeq == view.ref.StoreSeq {
+			return false
+		}
+	}
+	return true
+}
+
 // checkOnce checks the dispatch of a job whose task, which may be nil, has one attempt.
 func (v *taskView) checkOnce(f *life, t *declaredTask, view *deliveryView) {
 	view.once = t != nil && t.Attempts == 1
