@@ -60,6 +60,9 @@ func (p *WorkerPool) IsPaused() bool { return p.Spec.Paused == SwitchEnabled }
 // JobsMaySubmit says whether spec.jobsMaySubmit is Enabled.
 func (p *WorkerPool) JobsMaySubmit() bool { return p.Spec.JobsMaySubmit == SwitchEnabled }
 
+// Window returns how many jobs of each flow a worker may hold, which is enough for all its slots.
+func (p *WorkerPool) Window() int32 { return max(p.Spec.FlowControlWindow, p.Spec.Concurrency) }
+
 // HasAutoscaling says whether spec.autoscaling is set.
 func (p *WorkerPool) HasAutoscaling() bool { return p.Spec.Autoscaling.MaxReplicas > 0 }
 

@@ -62,7 +62,6 @@ type WorkerPoolList struct {
 
 // WorkerPoolSpec is the desired behaviour of a pool.
 //
-// +kubebuilder:validation:XValidation:rule="self.concurrency <= self.flowControlWindow",message="concurrency must not be greater than flowControlWindow: a worker cannot run more jobs than it may hold"
 // +kubebuilder:validation:XValidation:rule="self.dedup.maxProducers == 0 || self.dedup.maxProducers >= size(self.flows)",message="dedup.maxProducers must be 0 or at least the number of flows: a worker talks to a producer of each"
 // +kubebuilder:validation:XValidation:rule="self.dedup.producerIdleSeconds == 0 || self.dedup.producerIdleSeconds * 100 >= self.resendIntervalMilliseconds",message="dedup.producerIdleSeconds must be 0 or at least 10 times resendIntervalMilliseconds: a producer that still resends must not be forgotten"
 // +kubebuilder:validation:XValidation:rule="!has(self.template.spec.terminationGracePeriodSeconds) || self.template.spec.terminationGracePeriodSeconds >= (has(self.drain.timeoutSeconds) ? self.drain.timeoutSeconds : 1) + 30",message="template.spec.terminationGracePeriodSeconds must be at least drain.timeoutSeconds + 30 (31 if that is absent), or left out: the pool then sets it"
@@ -111,7 +110,8 @@ type WorkerPoolSpec struct {
 	Template corev1.PodTemplateSpec `json:"template,omitzero"`
 
 	// flowControlWindow is how many jobs of each flow a worker may hold, running or
-	// prefetched. The flow's maxFlowControlWindow caps it. Defaults to 50.
+	// prefetched. A greater concurrency raises it, and the flow's maxFlowControlWindow
+	// caps it. Defaults to 50.
 	//
 	// +optional
 	// +kubebuilder:default=50
@@ -128,9 +128,8 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:validation:Maximum=60000
 	ResendIntervalMilliseconds int32 `json:"resendIntervalMilliseconds,omitempty"`
 
-	// concurrency is how many jobs a worker runs at once, of all flows together. It must
-	// not exceed flowControlWindow. To run jobs in order, set the flow's keys.ordering.
-	// Defaults to 1.
+	// concurrency is how many jobs a worker runs at once, of all flows together. To run
+	// jobs in order, set the flow's keys.ordering. Defaults to 1.
 	//
 	// +optional
 	// +kubebuilder:default=1

@@ -14,7 +14,7 @@ import (
 func WorkerDocument(pool *v1alpha1.WorkerPool) runtimeconfig.Worker {
 	doc := runtimeconfig.Worker{
 		Namespace: pool.Namespace, Pool: pool.Name, PoolUID: string(pool.UID),
-		Window:            int(pool.Spec.FlowControlWindow),
+		Window:            int(pool.Window()),
 		ResendIntervalMS:  int64(pool.Spec.ResendIntervalMilliseconds),
 		Concurrency:       int(pool.Spec.Concurrency),
 		MaxJobs:           int(pool.Spec.MaxJobsPerWorker),

@@ -13,6 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/test/builders"
 )
 
 // build returns a worker and a producer that have the same template and runtime settings.
@@ -219,6 +220,15 @@ func TestRetriesExpireUnlessTheFlowSaysRetry(t *testing.T) {
 		flow.Spec.Redelivery.AfterExpiry = policy
 		if got := ProducerDocument(flow, runtimeconfig.IntakeOpen).ExpireRetries; got != want {
 			t.Errorf("with afterExpiry %q, expireRetries is %v", policy, got)
+		}
+	}
+}
+
+func TestAWindowHoldsTheConcurrency(t *testing.T) {
+	for concurrency, want := range map[int32]int{1: 50, 50: 50, 100: 100} {
+		pool := builders.MakePool("packers", "shop", "orders").Concurrency(concurrency).Obj()
+		if got := WorkerDocument(pool).Window; got != want {
+			t.Errorf("with the concurrency %d, the window is %d, want %d", concurrency, got, want)
 		}
 	}
 }

@@ -133,9 +133,9 @@ func (o *observation) flowCondition(s observedFlow) conditions.Condition {
 	case s.flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled:
 		return conditions.True(kind, v1alpha1.ReasonFlowSuspended, fmt.Sprintf(
 			"spec.suspendDispatch of flow %q is Enabled; the workers get no jobs once its producer has taken that", s.name))
-	case s.flow.Spec.MaxFlowControlWindow > 0 && o.pool.Spec.FlowControlWindow > s.flow.Spec.MaxFlowControlWindow:
+	case s.flow.Spec.MaxFlowControlWindow > 0 && o.pool.Window() > s.flow.Spec.MaxFlowControlWindow:
 		return conditions.True(kind, v1alpha1.ReasonWindowCapped, fmt.Sprintf(
-			"flow %q caps the window of %d at %d", s.name, o.pool.Spec.FlowControlWindow, s.flow.Spec.MaxFlowControlWindow))
+			"flow %q caps the window of %d at %d", s.name, o.pool.Window(), s.flow.Spec.MaxFlowControlWindow))
 	}
 	return conditions.True(kind, v1alpha1.ReasonFlowFound, "")
 }

@@ -19,7 +19,7 @@ var _ = Describe("A mistake", Label("bad"), func() {
 		b := newBed(ctx)
 		err := kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/bad/invalid-pool.yaml")
 		Expect(err).To(MatchError(And(
-			ContainSubstring("concurrency must not be greater than flowControlWindow"),
+			ContainSubstring("dedup.producerIdleSeconds must be 0 or at least 10 times"),
 			ContainSubstring("spec.restartPolicy must be Always"),
 			ContainSubstring("belong to the sidecar"),
 		)))

@@ -157,8 +157,8 @@ spec:
               concurrency:
                 default: 1
                 description: concurrency is how many jobs a worker runs at once, of
-                  all flows together. It must not exceed flowControlWindow. To run
-                  jobs in order, set the flow's keys.ordering. Defaults to 1.
+                  all flows together. To run jobs in order, set the flow's keys.ordering.
+                  Defaults to 1.
                 format: int32
                 maximum: 1000
                 minimum: 1
@@ -212,8 +212,8 @@ spec:
               flowControlWindow:
                 default: 50
                 description: flowControlWindow is how many jobs of each flow a worker
-                  may hold, running or prefetched. The flow's maxFlowControlWindow
-                  caps it. Defaults to 50.
+                  may hold, running or prefetched. A greater concurrency raises it,
+                  and the flow's maxFlowControlWindow caps it. Defaults to 50.
                 format: int32
                 maximum: 10000
                 minimum: 1
@@ -3977,9 +3977,6 @@ spec:
             - template
             type: object
             x-kubernetes-validations:
-            - message: 'concurrency must not be greater than flowControlWindow: a
-                worker cannot run more jobs than it may hold'
-              rule: self.concurrency <= self.flowControlWindow
             - message: 'dedup.maxProducers must be 0 or at least the number of flows:
                 a worker talks to a producer of each'
               rule: self.dedup.maxProducers == 0 || self.dedup.maxProducers >= size(self.flows)

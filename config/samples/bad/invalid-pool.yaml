@@ -1,4 +1,4 @@
-# A window that does not hold the concurrency, pods that end by themselves, a port of the sidecar.
+# A producer that is forgotten while it resends, pods that end by themselves, a port of the sidecar.
 apiVersion: workpulling.dev/v1alpha1
 kind: WorkerPool
 metadata:
@@ -6,8 +6,7 @@ metadata:
   namespace: workpulling-samples
 spec:
   flows: [documents]
-  flowControlWindow: 10
-  concurrency: 20
+  dedup: {producerIdleSeconds: 1}
   template:
     spec:
       restartPolicy: Never

@@ -30,7 +30,7 @@ var poolCases = []Case{
 	{Name: "a pool that moves to another flow", Base: Pool, Update: []string{`spec: {flows: [returns]}`}},
 	{Name: "a pool without a template", Base: Pool, Object: []string{`spec: {template: null}`}, Refused: "spec.template: Required value"},
 
-	{Name: "a window equal to concurrency", Base: Pool, Object: []string{`spec: {flowControlWindow: 8, concurrency: 8}`}},
+	{Name: "a window below concurrency", Base: Pool, Object: []string{`spec: {flowControlWindow: 7, concurrency: 8}`}},
 	{Name: "a worker that forgets no producer", Base: Pool, Object: []string{`spec: {dedup: {maxProducers: 0, producerIdleSeconds: 0}}`}},
 	{
 		Name: "as many producers as flows", Base: Pool,
@@ -49,10 +49,6 @@ var poolCases = []Case{
 		Name: "producers forgotten while they resend", Base: Pool,
 		Object:  []string{`spec: {resendIntervalMilliseconds: 2000, dedup: {producerIdleSeconds: 19}}`},
 		Refused: "dedup.producerIdleSeconds must be 0 or at least 10 times resendIntervalMilliseconds",
-	},
-	{
-		Name: "a window below concurrency", Base: Pool, Object: []string{`spec: {flowControlWindow: 7, concurrency: 8}`},
-		Refused: "concurrency must not be greater than flowControlWindow",
 	},
 
 	{Name: "a handler without a member", Base: Pool, Object: []string{`spec: {handler: {}}`}, Refused: "exactly one handler must be set: http or stream"},

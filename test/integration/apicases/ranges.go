@@ -65,7 +65,7 @@ var Ranges = []Range{
 	{Base: Pool, Path: "spec.autoscaling.fallbackAfterSeconds", Min: 1, Max: 86400, AtMin: withAutoscaling, AtMax: withAutoscaling},
 	{Base: Pool, Path: "spec.scaleToZero.idleSeconds", Min: 1, Max: 86400},
 	{Base: Pool, Path: "spec.dedup.producerIdleSeconds", Min: 0, Max: 31536000},
-	{Base: Pool, Path: "spec.concurrency", Min: 1, Max: 1000, AtMax: `spec: {flowControlWindow: 1000}`},
+	{Base: Pool, Path: "spec.concurrency", Min: 1, Max: 1000},
 	{Base: Pool, Path: "spec.maxJobsPerWorker", Min: 1, Max: 1000000000},
 	{Base: Pool, Path: "spec.handler.http.port", Min: 1, Max: 65535},
 	{Base: Pool, Path: "spec.handler.http.timeoutSeconds", Min: 1, Max: 86400},
