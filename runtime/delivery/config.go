@@ -108,7 +108,7 @@ type ConsumerConfig struct {
 	HangPolicy protocol.HangPolicy
 	// ForceCancelAfter forces every cancellation after that time (0 = never).
 	ForceCancelAfter time.Duration
-	// ConfirmDelay is the longest that a settlement waits for company (5 ms).
+	// ConfirmDelay is how long after a batch of settlements the next one waits for company (5 ms).
 	ConfirmDelay time.Duration
 	// MaxProducers is how many producers are remembered, for all flows together (1,024; 0 = no limit).
 	// ProducerIdle is how long a silent one is remembered (5 min; 0 = forever). Both bound memory.

@@ -52,15 +52,12 @@ func TestB164_NotRunAgainAfterTheConfirm(t *testing.T) {
 func TestB165_RequeueGoesToTheHeadInStoreOrder(t *testing.T) {
 	w := newWorld(t, nil)
 	a := w.worker("a", func(c *ConsumerConfig) { c.Window = 5 })
-	a.serve(func(d protocol.Delivery) protocol.Outcome {
-		if d.StoreSeq <= 2 {
-			return protocol.Confirmed
-		}
-		return 0
-	})
 	w.submit(w.producer(20), "", 9)
-	w.equal("held 3 to 7", w.ctl.Stats().InFlight, 5)
-	w.equal("backlog", w.ctl.Stats().BacklogJobs, 2)
+	a.finish("1", protocol.Confirmed)
+	a.finish("2", protocol.Confirmed)
+	w.advance(time.Second)
+	w.equal("held 3 to 6", w.ctl.Stats().InFlight, 4) // one free place is not worth a request
+	w.equal("backlog", w.ctl.Stats().BacklogJobs, 3)
 	a.kill()
 	b := w.worker("b", nil).serve(confirmAll)
 	w.advance(time.Second)

@@ -9,6 +9,8 @@ type outbox struct {
 	pending []*entry
 	timer   *timer
 	due     bool
+	// quietAt is ConfirmDelay after the last batch. A settlement from then on waits for no others.
+	quietAt Now
 }
 
 const (
@@ -22,12 +24,13 @@ func (o *outbox) init(c *Consumer) {
 	o.timer = newTimer(func(Now) { o.due = true })
 }
 
-// add queues a settlement. The first one starts the clock of the batch.
+// add queues a settlement. It is due at once, unless a batch has just left.
 func (o *outbox) add(now Now, c *Consumer, e *entry) {
 	e.sent = false
 	o.pending = append(o.pending, e)
+	o.due = o.due || now >= o.quietAt
 	if !o.timer.armed() && !o.due {
-		c.timers.set(o.timer, now+c.cfg.ConfirmDelay)
+		c.timers.set(o.timer, o.quietAt)
 	}
 }
 
@@ -53,6 +56,7 @@ func (c *Consumer) flushPending(now Now) {
 	clear(o.pending)
 	o.pending = o.pending[:0]
 	o.due = false
+	o.quietAt = now + c.cfg.ConfirmDelay
 	c.timers.stop(o.timer)
 }
 

@@ -136,7 +136,8 @@ func TestRetriesOfAFailingTaskTakeOnlyTheirOwnTurns(t *testing.T) {
 			r.store("bad", c.jobs)
 			r.wait(time.Duration(c.failures) * failsAfter)
 			r.storeAs("short", "export", "", 1)
-			atMost(t, "wait", r.until(time.Hour, func() bool { return r.succeeded == 2 }), 2*failsAfter)
+			// A failing call has just begun, and the job may have to yield to one more.
+			atMost(t, "wait", r.until(time.Hour, func() bool { return r.succeeded == 2 }), 2*failsAfter+quickCall)
 		})
 	}
 }

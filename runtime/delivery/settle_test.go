@@ -145,23 +145,26 @@ func TestB148_B149_NoticeFollowsDurability(t *testing.T) {
 	off.equal("notices when off", len(q.confirmed), 0)
 }
 
-func TestSettlementsAreBatchedWithinTheDelay(t *testing.T) {
+func TestASettlementWaitsOnlyIfOthersHaveJustLeft(t *testing.T) {
 	w := newWorld(t, nil)
 	a := w.worker("a", func(c *ConsumerConfig) { c.Concurrency = 10 })
 	w.submit(w.producer(20), "", 10)
 	for _, id := range []string{"3", "1", "2"} {
 		a.finish(id, protocol.Confirmed)
 	}
-	w.equal("at once", w.ctl.Stats().Confirmed, 0)
+	w.equal("at once", w.ctl.Stats().Confirmed, 1)
 	w.advance(5 * time.Millisecond)
 	w.equal("after the delay", w.ctl.Stats().Confirmed, 3)
+	w.advance(5 * time.Millisecond)
+	a.finish("4", protocol.Confirmed)
+	w.equal("after a quiet delay", w.ctl.Stats().Confirmed, 4)
 	acks := 0
 	for _, m := range a.sent {
 		if _, ok := m.(protocol.Ack); ok {
 			acks++
 		}
 	}
-	w.equal("acks", acks, 1)
+	w.equal("acks", acks, 3)
 }
 
 func TestReloadedConfirmsAreNotLost(t *testing.T) {
