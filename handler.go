@@ -87,10 +87,14 @@ type rejection struct{ error }
 func (r *rejection) Unwrap() error        { return r.error }
 func (r *rejection) Is(target error) bool { return target == ErrRejected }
 
-// RetryAfter returns an error that delays the job by up to an hour, without using an attempt. err says why, and
-// may be nil. Under Serve the wait is at least a second. In a Worker, zero or less means up to BackoffInitial.
+// RetryAfter returns an error that delays the job without using an attempt. err says why, and may be nil.
+// Under Serve the wait is at least a second. In a Worker, zero or less means up to BackoffInitial.
+// For more than 3650 days, it returns an ordinary error that wraps ErrInvalid.
 func RetryAfter(wait time.Duration, err error) error {
-	return &delay{because(err, "asked for later"), min(max(wait, 0), protocol.MaxRetryAfter)}
+	if wait > protocol.MaxRetryAfter {
+		return fmt.Errorf("%w: a delay is at most 3650 days, and not %v", ErrInvalid, wait)
+	}
+	return &delay{because(err, "asked for later"), max(wait, 0)}
 }
 
 type delay struct {
@@ -170,7 +174,8 @@ func SetResult(ctx context.Context, contentType string, body []byte) {
 }
 
 // ReportProgress sets what a look-up shows of the job whose handler has ctx: a percentage from 0 to
-// 100 and a message of up to 256 bytes. It does not wait for the producer, and may be called often.
+// 100 and a message. The worker cuts a message above 256 bytes, and logs that. The call does not wait
+// for the producer, and may be made often.
 func ReportProgress(ctx context.Context, percent float64, message string) {
 	attemptOf(ctx).ReportProgress(protocol.Progress{Percent: percent, Message: message})
 }
@@ -196,10 +201,10 @@ func Draining(ctx context.Context) (begun <-chan struct{}, deadline time.Time) {
 	return closed, notice.Deadline
 }
 
-// SaveCheckpoint stores up to 64 KiB that the job's next attempt receives as Delivery.Checkpoint, and
+// SaveCheckpoint stores up to 1 MiB that the job's next attempt receives as Delivery.Checkpoint, and
 // returns when they are durable. Empty data removes the checkpoint. After ErrFenced the handler should
-// stop. It may go on after the other errors: ErrUnavailable (no producer has answered for 30 s, or
-// ErrQueueFull), ErrInvalid (too large) and ErrUnsupported (the producer or queue stores none).
+// stop. The error for more data is ErrInvalid, and rejects the job if the handler returns it. The handler may go on
+// after ErrUnavailable (no producer has answered for 30 s, or ErrQueueFull) and ErrUnsupported (the queue stores none).
 // It works for 5 s after DrainTimeout has ended ctx. Then the worker stops, which is ErrUnavailable too.
 func SaveCheckpoint(ctx context.Context, data []byte) error {
 	wait := ctx
@@ -232,8 +237,8 @@ func checkpointError(ctx context.Context, err error) error {
 	switch refused.Code {
 	case protocol.RefusedFenced:
 		return ErrFenced
-	case protocol.RefusedInvalid:
-		err = ErrInvalid
+	case protocol.RefusedInvalid: // each retry would repeat the work since the last checkpoint that fits
+		err = Reject(ErrInvalid)
 	case protocol.RefusedUnsupported:
 		err = errors.ErrUnsupported
 	case protocol.RefusedQueueFull:

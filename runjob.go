@@ -3,6 +3,8 @@ package workpulling
 import (
 	"context"
 	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // JobRun is what a handler did in [RunJob].
@@ -25,9 +27,10 @@ func RunJob(ctx context.Context, handler Handler, d Delivery) JobRun {
 	a.stream.mu.Lock()
 	defer a.stream.mu.Unlock()
 	report := a.stream.reports[0]
+	progress := protocol.Progress{Percent: report.GetProgress().GetPercent(), Message: report.GetProgress().GetMessage()}.Clip()
 	return JobRun{
 		Outcome: a.result.Outcome.String(), Reason: a.result.Reason, RetryAfter: a.result.RetryAfter,
 		Output: Output{ContentType: a.output.ContentType, Body: a.output.Body}, Checkpoint: report.GetCheckpoint(),
-		Progress: Progress{Percent: report.GetProgress().GetPercent(), Message: report.GetProgress().GetMessage()},
+		Progress: Progress{Percent: progress.Percent, Message: progress.Message},
 	}
 }

@@ -143,8 +143,8 @@ func (a *appAttempt) SetOutput(output protocol.Output) {
 }
 
 func (a *appAttempt) ReportProgress(p protocol.Progress) {
-	p = p.Clip()
-	progress := &appv1.Progress{Percent: p.Percent, Message: p.Message, ResetPercent: true}
+	// The sidecar cuts the message, and logs that.
+	progress := &appv1.Progress{Percent: p.Clip().Percent, Message: protocol.ClipReason(p.Message), ResetPercent: true}
 	a.report(func(r *appv1.Report) { r.Progress = progress })
 }
 
@@ -172,7 +172,7 @@ func (a *appAttempt) QueueCheckpoint(ctx context.Context, data []byte, _ time.Du
 
 func (a *appAttempt) checkpoint(ctx context.Context, data []byte, noWait bool) error {
 	if len(data) > protocol.MaxCheckpointBytes {
-		return fmt.Errorf("%w: a checkpoint has at most %d bytes", ErrInvalid, protocol.MaxCheckpointBytes)
+		return &endpoint.RefusedError{Code: protocol.RefusedInvalid, Reason: fmt.Sprintf("a checkpoint has at most %d bytes", protocol.MaxCheckpointBytes)}
 	}
 	add := func(r *appv1.Report) {
 		r.Checkpoint = append([]byte{}, data...) // nil would mean no checkpoint, and get no reply

@@ -132,7 +132,9 @@ func TestTasksInServeAndInAWorker(t *testing.T) {
 				if d := CurrentJob(ctx); d.LastAttempt {
 					return fmt.Sprint(string(d.Checkpoint), d.Attempt), nil
 				}
-				equal(t, errors.Is(SaveCheckpoint(ctx, make([]byte, 1<<17)), ErrInvalid), true)
+				tooLarge := SaveCheckpoint(ctx, make([]byte, 1<<20+1))
+				equal(t, []bool{errors.Is(tooLarge, ErrInvalid), errors.Is(tooLarge, ErrRejected)}, []bool{true, true})
+				equal(t, SaveCheckpoint(ctx, make([]byte, 1<<20)), nil)
 				equal(t, errors.Join(SaveCheckpoint(ctx, nil), QueueCheckpoint(ctx, []byte("old")), SaveCheckpoint(ctx, []byte(in))), nil)
 				return "", errors.New("not UTF-8: \xff")
 			}, TaskOptions{Attempts: 2, InitialBackoff: time.Millisecond})

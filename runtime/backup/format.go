@@ -27,8 +27,8 @@ const (
 	// is written before the jobs are known, so every export names it.
 	featureJobs = "job-features"
 
-	// maxLineBytes has room for the largest payload in base64 and all other members.
-	maxLineBytes = protocol.MaxPayloadBytes/3*4 + 1<<20
+	// maxLineBytes has room for the largest payload and checkpoint in base64, and all other members.
+	maxLineBytes = (protocol.MaxPayloadBytes+protocol.MaxCheckpointBytes)/3*4 + 1<<20
 	// maxLineTokens bounds every list and map of a line, also in unknown members. The largest job
 	// has about 400 JSON tokens, and a full line of metadata 6,000.
 	maxLineTokens = 10_000

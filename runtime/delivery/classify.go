@@ -209,14 +209,14 @@ func (c *classifier) answered(now Now, ev JobsRead) bool {
 	switch {
 	case isDamaged && slices.Contains(c.reading, damaged.StoreSeq): // it becomes a dead letter in its turn
 		c.reading = slices.DeleteFunc(c.reading, func(seq int64) bool { return seq == damaged.StoreSeq })
-	case ev.Err != nil || len(ev.Jobs) != len(c.reading):
+	case ev.Err != nil || !ev.answers(len(c.reading)):
 		c.tries++
 		c.timers.set(c.wake, now+c.queueBackoff(c.tries))
 	case c.phase == PhaseRunning:
-		for i, seq := range c.reading {
-			c.jobRead(seq, ev.Jobs[i])
+		for i, body := range ev.Jobs {
+			c.jobRead(c.reading[i], body)
 		}
-		c.reading = nil
+		c.reading = c.reading[len(ev.Jobs):]
 		c.tries = 0
 	}
 	return true

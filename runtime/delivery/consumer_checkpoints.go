@@ -96,6 +96,9 @@ func (c *Consumer) reviewCheckpoint(now Now, r *run) {
 	case !c.registration.capabilities.Has(protocol.CanCheckpoint):
 		c.endCheckpoint(now, r, protocol.RefusedUnsupported)
 		return
+	case len(u.data) > protocol.BaseCheckpointBytes && !c.registration.capabilities.Has(protocol.CanStoreLargeCheckpoints):
+		c.endCheckpoint(now, r, protocol.RefusedInvalid)
+		return
 	case c.canReport() && r.entry == nil: // the controller has not adopted the job
 		c.endCheckpoint(now, r, protocol.RefusedFenced)
 		return

@@ -87,3 +87,21 @@ func TestQueuedCheckpoint(t *testing.T) {
 		})
 	}
 }
+
+func TestALargeCheckpointNeedsAProducerThatStoresIt(t *testing.T) {
+	type outcome struct {
+		Reports int
+		Answers []protocol.RefusalCode
+	}
+	for capabilities, want := range map[protocol.Capabilities]outcome{
+		protocol.AllCapabilities: {Reports: 1},
+		protocol.AllCapabilities &^ protocol.CanStoreLargeCheckpoints: {Answers: []protocol.RefusalCode{protocol.RefusedInvalid}},
+	} {
+		rig := newGroupRig(t, concurrency(1), "f")
+		rig.flows["f"].capabilities = capabilities
+		r := featureRig{rig.up("f")}
+		r.give("a", protocol.Delivery{})
+		r.step(SaveCheckpoint{Run: 1, Data: make([]byte, protocol.BaseCheckpointBytes+1)})
+		r.want(capabilities.String(), want, outcome{len(takeSaid[protocol.JobReport](r)), r.answers})
+	}
+}

@@ -128,7 +128,7 @@ func (f *fetcher) answered(now Now, ev JobsRead) (*job, *queue.DamagedError) {
 	reading := f.reading
 	f.reading = nil
 	f.bytes = 0
-	if ev.Err == nil && len(ev.Jobs) != len(reading) {
+	if ev.Err == nil && !ev.answers(len(reading)) {
 		ev.Err = fmt.Errorf("%d jobs read, %d asked for", len(ev.Jobs), len(reading))
 	}
 	if damaged, ok := errors.AsType[*queue.DamagedError](ev.Err); ok {
@@ -141,12 +141,16 @@ func (f *fetcher) answered(now Now, ev JobsRead) (*job, *queue.DamagedError) {
 		f.readLater(now, reading)
 	} else {
 		f.tries = 0
-		for i, j := range reading {
-			f.jobRead(j, ev.Jobs[i])
+		for i, body := range ev.Jobs {
+			f.jobRead(reading[i], body)
 		}
+		f.readAgain(reading[len(ev.Jobs):])
 	}
 	return nil, nil
 }
+
+// answers reports whether the event can be the result of a read of so many jobs. Large checkpoints end one early.
+func (ev JobsRead) answers(asked int) bool { return len(ev.Jobs) > 0 && len(ev.Jobs) <= asked }
 
 func (f *fetcher) jobRead(j *job, body protocol.Job) {
 	id := j.Body.MessageID

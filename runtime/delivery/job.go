@@ -33,6 +33,8 @@ type job struct {
 
 	headerBytes  int32 // while it is loaded, if memory is bounded
 	chargedBytes int32 // its part of binding.bytes
+	// checkpointBytes is the size of the latest checkpoint that was read or reported. It outlasts the body.
+	checkpointBytes int32
 
 	resendIndex int32 // 1 + its index in fetcher.resends, 0 outside
 	applied     protocol.Applied

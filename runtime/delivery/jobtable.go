@@ -282,6 +282,7 @@ func (t *jobTable) fill(j *job, body protocol.Job) {
 		t.identify(j, body.MessageID)
 	}
 	t.backlog.FinishRead(j, body)
+	j.checkpointBytes = int32(len(j.withCheckpoint(body).Checkpoint))
 	t.countHeaders(j)
 	t.memory += j.memory()
 }

@@ -13,8 +13,18 @@ const oversizeRetry = 10 * time.Minute
 
 func (b *binding) payloadLimit() int { return cmp.Or(b.maxPayload, protocol.BasePayloadBytes) }
 
-// receives reports whether the worker announced support for the size of the job's payload.
-func (b *binding) receives(j *job) bool { return int(j.Size) <= b.payloadLimit() }
+// receives reports whether the worker announced support for the size of the job's payload and checkpoint.
+func (b *binding) receives(j *job) bool {
+	if !j.hasLargeCheckpoint() {
+		return int(j.Size) <= b.payloadLimit()
+	}
+	// No worker announces more than the largest payload.
+	return b.level >= protocol.LargeCheckpointLevel && min(j.contentBytes(), protocol.MaxPayloadBytes) <= b.payloadLimit()
+}
+
+func (j *job) hasLargeCheckpoint() bool { return j.checkpointBytes > protocol.BaseCheckpointBytes }
+
+func (j *job) contentBytes() int { return int(j.Size + j.checkpointBytes) }
 
 // receiverFor returns a worker that can receive the job, and has free demand or waits for a trial.
 func (d *dispatcher) receiverFor(j *job) *binding {

@@ -61,6 +61,7 @@ func (s *settler) report(now Now, b *binding, m protocol.JobReport) {
 	case !s.writes.hasRoom(len(m.Checkpoint)):
 		s.drop("checkpoint-deferred") // the worker repeats it
 	default:
+		j.checkpointBytes = int32(len(m.Checkpoint))
 		r.latest = &checkpointReply{binding: b, id: m.CheckpointID}
 		j.pending().checkpoint = &checkpoint{data: bytes.Clone(m.Checkpoint), checkpointReply: r.latest}
 		s.jobs.unload(j) // the next attempt reads the payload together with this checkpoint

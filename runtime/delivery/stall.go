@@ -100,9 +100,14 @@ func (d *dispatcher) oversizeStall() string {
 	if j == nil || slices.ContainsFunc(d.roster.ring, func(b *binding) bool { return b.receives(j) }) {
 		return ""
 	}
+	isOutdated := func(b *binding) bool { return b.level < protocol.LargeCheckpointLevel }
+	if j.hasLargeCheckpoint() && slices.ContainsFunc(d.roster.ring, isOutdated) {
+		return fmt.Sprintf("no bound worker can receive a checkpoint above %d KiB: restart the workers with the current runtime",
+			protocol.BaseCheckpointBytes>>10)
+	}
 	if slices.ContainsFunc(d.roster.ring, func(b *binding) bool { return b.reported.WindowBytes != 0 }) {
 		return fmt.Sprintf("no bound worker has the memory for a job of %d bytes: raise the pool's "+
-			"spec.runtime.resources.limits.memory, or give it fewer flows", j.Size)
+			"spec.runtime.resources.limits.memory, or give it fewer flows", j.contentBytes())
 	}
 	return fmt.Sprintf("no bound worker can receive jobs above %d MiB: restart the workers with the current runtime",
 		protocol.BasePayloadBytes>>20)

@@ -105,7 +105,7 @@ func (c *Consumer) deliver(now Now, m protocol.SequencedMessage) {
 		e.state = bufferedEntry
 		e.delivery = *d
 		c.sub.put(d.WorkerSeq, e)
-		c.unreportedBytes += len(d.Job.Payload)
+		c.unreportedBytes += len(d.Job.Payload) + len(d.Job.Checkpoint)
 		if d.StartWithin > 0 {
 			c.limitStart(now, e)
 		}

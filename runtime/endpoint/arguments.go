@@ -102,14 +102,17 @@ func (q *flowQueue) addPayloads(ctx context.Context, jobs []*jobArguments) error
 		return err
 	}
 	var ended []*jobArguments
-	for i, job := range jobs {
+	for i, job := range jobs[:len(stored)] {
 		if stored[i].MessageID == "" {
 			ended = append(ended, job)
 		} else {
 			job.data, job.known = stored[i].Data(), true
 		}
 	}
-	return q.readAgain(ctx, ended)
+	if err := q.readAgain(ctx, ended); err != nil {
+		return err
+	}
+	return q.addPayloads(ctx, jobs[len(stored):]) // large checkpoints end a read early
 }
 
 // readAgain updates jobs, newest first, that have ended since they were described. A success may have kept its input.

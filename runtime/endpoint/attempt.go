@@ -18,8 +18,11 @@ type attempt struct {
 	workerCtx context.Context //nolint:containedctx // the parent of inner
 	host      *Worker
 	run       delivery.RunID
+	messageID string
 	log       *history.Log
 	onEnd     func() // from a Starter; belongs to the loop
+
+	progressWarning sync.Once
 
 	mu    sync.Mutex
 	inner context.Context //nolint:containedctx // nil until first use

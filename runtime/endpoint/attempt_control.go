@@ -18,6 +18,8 @@ import (
 // The handler's outcome still counts, so a success stands.
 var ErrCancelRequested = errors.New("endpoint: the job was cancelled")
 
+var errProgressCut = fmt.Errorf("a progress message has at most %d bytes", protocol.MaxProgressBytes)
+
 // Attempt lets a handler report on and control the attempt that it runs. Its methods are safe for
 // concurrent use. They do nothing on the zero value or after the handler has returned.
 type Attempt struct{ a *attempt }
@@ -85,6 +87,11 @@ func (t Attempt) ReportProgress(progress protocol.Progress) {
 // UpdateProgress is ReportProgress, but keeps a member that is nil. It does nothing if both are.
 func (t Attempt) UpdateProgress(percent *float64, message *string) {
 	if t.a != nil && (percent != nil || message != nil) {
+		if len(ptr.Deref(message, "")) > protocol.MaxProgressBytes {
+			t.a.progressWarning.Do(func() {
+				t.a.host.log.Error(errProgressCut, "a job's progress message is cut; keep longer text in your own store", "messageID", t.a.messageID)
+			})
+		}
 		t.post(delivery.HandlerProgress{
 			Run: t.a.run, Progress: protocol.Progress{Percent: ptr.Deref(percent, 0), Message: ptr.Deref(message, "")},
 			KeepPercent: percent == nil, KeepMessage: message == nil,
@@ -210,7 +217,8 @@ func checkpointError(code protocol.RefusalCode) error {
 	case protocol.RefusedQueueFull:
 		reason = "the flow's queue has no room for the checkpoint"
 	case protocol.RefusedInvalid:
-		reason = fmt.Sprintf("a checkpoint has at most %d bytes", protocol.MaxCheckpointBytes)
+		reason = fmt.Sprintf("a checkpoint has at most %d bytes, or %d if the flow's producer is older than 0.9",
+			protocol.MaxCheckpointBytes, protocol.BaseCheckpointBytes)
 	default:
 		code = protocol.RefusedUnavailable
 	}

@@ -305,7 +305,7 @@ func failureJobOf(request queue.Callback, letter queue.JobInfo, dead protocol.Jo
 	headers := map[string]string{
 		cloudevents.TypeHeader:       request.Type,
 		protocol.HeaderFailed:        dead.MessageID,
-		protocol.HeaderFailureReason: strings.TrimSpace(strings.Map(oneLine, letter.Reason)),
+		protocol.HeaderFailureReason: strings.TrimSpace(strings.Map(oneLine, protocol.HandlersOwnText(letter.Reason))),
 	}
 	for _, name := range []string{protocol.HeaderContentType, protocol.HeaderTraceParent} {
 		if value := dead.Headers[name]; value != "" {

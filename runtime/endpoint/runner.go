@@ -36,7 +36,7 @@ type runner struct {
 
 // invoke runs one handler.
 func (w *Worker) invoke(start *delivery.StartHandler) {
-	a := &attempt{workerCtx: w.runCtx, host: w, run: start.Run, log: start.Log}
+	a := &attempt{workerCtx: w.runCtx, host: w, run: start.Run, messageID: start.Delivery.Job.MessageID, log: start.Log}
 	w.runs[start.Run] = a
 	r := w.runner()
 	r.start, r.handler = *start, w.links[start.Flow].source.Handler

@@ -8,6 +8,9 @@ const StateRetrying = "retrying"
 // StateHeld is no state of a job either, but selects the final steps that wait for a person.
 const StateHeld = StepHeld
 
+// StateFailed selects the dead letters, and is their state in the SDKs and in the CLI's tables.
+const StateFailed = "failed"
+
 // words has the values of the API that text for people calls by another word.
 var words = map[string]string{"stored": "unfinished", "confirmed": "succeeded", "closed": "running", "nacked": "failed"}
 
@@ -26,7 +29,7 @@ func CanonicalState(state string) string {
 		return "stored"
 	case "succeeded":
 		return "confirmed"
-	case "failed":
+	case StateFailed:
 		return "dead-lettered"
 	}
 	return state

@@ -22,12 +22,14 @@ const (
 	CanInspect
 	// CanCallBack: a producer keeps outcomes until a callback has delivered them.
 	CanCallBack
+	// CanStoreLargeCheckpoints: a producer stores checkpoints above BaseCheckpointBytes.
+	CanStoreLargeCheckpoints
 
 	// AllCapabilities is everything that this release knows.
-	AllCapabilities = CanCallBack<<1 - 1
+	AllCapabilities = CanStoreLargeCheckpoints<<1 - 1
 )
 
-var capabilityNames = []string{"scheduling", "cancel", "results", "checkpoints", "inspection", "callbacks"}
+var capabilityNames = []string{"scheduling", "cancel", "results", "checkpoints", "inspection", "callbacks", "large-checkpoints"}
 
 // Has reports whether every capability of want is in c.
 func (c Capabilities) Has(want Capabilities) bool { return c&want == want }

@@ -13,7 +13,12 @@ const (
 	// MaxFailureOutputBytes is how much of a failed attempt's answer is kept.
 	MaxFailureOutputBytes = 1 << 10
 	// MaxCheckpointBytes bounds a checkpoint.
-	MaxCheckpointBytes = 64 << 10
+	MaxCheckpointBytes = 1 << 20
+	// BaseCheckpointBytes is the largest that every release takes. A larger one needs a producer
+	// with CanStoreLargeCheckpoints, and goes only to workers from LargeCheckpointLevel on.
+	BaseCheckpointBytes = 64 << 10
+	// LargeCheckpointLevel is that of release 0.9.
+	LargeCheckpointLevel = 2
 	// MaxContentTypeBytes bounds Output.ContentType.
 	MaxContentTypeBytes = 256
 	// MaxProgressBytes bounds Progress.Message.

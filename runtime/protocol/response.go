@@ -37,6 +37,16 @@ func WithResponse(reason, excerpt string) string {
 	return reason + responseMarker + excerpt
 }
 
+var statusBeforeResponse = regexp.MustCompile(`the handler answered \d{3}` + responseMarker)
+
+// HandlersOwnText removes the status from a reason that has a response. What the flow has added before it stays.
+func HandlersOwnText(reason string) string {
+	if span := statusBeforeResponse.FindStringIndex(reason); span != nil {
+		return reason[:span[0]] + reason[span[1]:]
+	}
+	return reason
+}
+
 // WithoutResponse removes what WithResponse appended. Logs and conditions use it, because a
 // response may quote the payload.
 func WithoutResponse(reason string) string {

@@ -4,12 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
-// MaxRetryAfter bounds every wait that a peer may ask for.
-const MaxRetryAfter = time.Hour
+// MaxRetryAfter bounds the delay that a handler may ask for, as that of a submission is bounded.
+const MaxRetryAfter = maxAhead
 
 // Validate returns an error wrapping ErrInvalid unless the job keeps the limits of the protocol and its payload has
 // 1…maxPayload bytes; 0 means MaxPayloadBytes (B-012, B-013).

@@ -36,6 +36,9 @@ type Checkpoint struct {
 	Data []byte
 }
 
+// ReadCheckpointBytes bounds the checkpoints of one ReadJobs. Its caller knows only the sizes of the payloads.
+const ReadCheckpointBytes = 3 << 20
+
 // MaxSubmitterBytes bounds StoreRequest.Submitter.
 const MaxSubmitterBytes = 4096
 

@@ -245,6 +245,7 @@ type WorkQueue interface {
 	// ReadJobs returns the stored jobs of the given sequences in that order; a sequence that is settled or unknown yields a
 	// Job with an empty MessageID. It needs no epoch: the first write never changes. If the bytes of
 	// a job are damaged, the error is a *DamagedError that names it.
+	// The answer ends early with the job whose checkpoint brings those of the answer to ReadCheckpointBytes.
 	ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error)
 
 	// Lookup finds a job by id, tombstones included; ok is false for an id that was never stored or is forgotten.

@@ -108,5 +108,5 @@ func resultOf(outcome *appv1.Outcome) (result endpoint.Result, known bool) {
 
 // waitOf cannot overflow.
 func waitOf(ms int64) time.Duration {
-	return time.Duration(min(max(ms, 0), maxDelay.Milliseconds())) * time.Millisecond
+	return time.Duration(min(max(ms, 0), protocol.MaxRetryAfter.Milliseconds())) * time.Millisecond
 }

@@ -61,7 +61,7 @@ func FuzzAppFrame(f *testing.F) {
 			if result.Outcome < protocol.Confirmed || result.Outcome > protocol.Delayed || result.Outcome == protocol.Abandoned {
 				t.Errorf("outcome %d", result.Outcome)
 			}
-			if result.RetryAfter != 0 && (result.RetryAfter < time.Second || result.RetryAfter > maxDelay) {
+			if result.RetryAfter != 0 && (result.RetryAfter < time.Second || result.RetryAfter > protocol.MaxRetryAfter) {
 				t.Errorf("a wait of %v", result.RetryAfter)
 			}
 			if !utf8.ValidString(result.Reason) || len(result.Reason) > protocol.MaxReasonBytes {

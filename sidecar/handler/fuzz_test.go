@@ -31,7 +31,7 @@ func FuzzOutcome(f *testing.F) {
 		if got.Outcome < protocol.Confirmed || got.Outcome > protocol.Delayed {
 			t.Errorf("outcome %d does not exist", got.Outcome)
 		}
-		if got.Outcome == protocol.Delayed && (got.RetryAfter < time.Second || got.RetryAfter > maxDelay) {
+		if got.Outcome == protocol.Delayed && (got.RetryAfter < time.Second || got.RetryAfter > protocol.MaxRetryAfter) {
 			t.Errorf("a wait of %v", got.RetryAfter)
 		}
 		if !utf8.ValidString(got.Reason) || len(got.Reason) > protocol.MaxReasonBytes {

@@ -54,9 +54,6 @@ const (
 
 	// OutcomeReject is the value of HeaderOutcome that is understood.
 	OutcomeReject = "reject"
-
-	// maxDelay clamps Retry-After: an app cannot park a job for longer.
-	maxDelay = time.Hour
 )
 
 // Target says where the app listens.

@@ -15,7 +15,9 @@ import (
 )
 
 // clampDelay bounds how long an app may put a job off, whichever way it says so.
-func clampDelay(wait time.Duration) time.Duration { return min(max(wait, time.Second), maxDelay) }
+func clampDelay(wait time.Duration) time.Duration {
+	return min(max(wait, time.Second), protocol.MaxRetryAfter)
+}
 
 // interpret maps an answer that was read to its end. The worker applies the output's limits.
 func (h *HTTP) interpret(answer *http.Response, start []byte, size int64) endpoint.Result {

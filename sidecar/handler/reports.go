@@ -177,6 +177,9 @@ func (r openRequest) answerState(w http.ResponseWriter, notice drainnotice.Notic
 	_ = json.NewEncoder(w).Encode(state) // the app has gone away
 }
 
+// maxProgressBody leaves room for a long message, which is cut instead of refused.
+const maxProgressBody = 1 << 20
+
 // progressReport is the body of a progress report. Every member is optional.
 type progressReport struct {
 	Percent              *float64 `json:"percent"`
@@ -205,7 +208,7 @@ func (s *reportServer) postProgress(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	report, err := parseProgress(http.MaxBytesReader(w, r.Body, maxJSONBody))
+	report, err := parseProgress(http.MaxBytesReader(w, r.Body, maxProgressBody))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return

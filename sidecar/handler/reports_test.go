@@ -140,6 +140,9 @@ func TestHTTPHandlerReportsProgressAndResumes(t *testing.T) {
 	}
 	call(t, http.MethodPost, first.url("/progress"), `{"percent":40,"message":"frame 9"}`, http.StatusOK)
 	f.awaitProgress(ref, protocol.Progress{Percent: 40, Message: "frame 9"})
+	long := strings.Repeat("m", 100_000)
+	call(t, http.MethodPost, first.url("/progress"), `{"message":"`+long+`"}`, http.StatusOK)
+	f.awaitProgress(ref, protocol.Progress{Percent: 40, Message: long[:protocol.MaxProgressBytes]})
 	largest := strings.Repeat("c", protocol.MaxCheckpointBytes)
 	call(t, http.MethodPut, first.url("/checkpoint"), largest, http.StatusNoContent)
 	call(t, http.MethodPut, first.url("/checkpoint"), largest+"c", http.StatusRequestEntityTooLarge)
@@ -148,7 +151,7 @@ func TestHTTPHandlerReportsProgressAndResumes(t *testing.T) {
 	second := <-requests
 	call(t, http.MethodPut, first.url("/checkpoint"), "late", http.StatusGone)
 	got := call(t, http.MethodGet, second.url("/checkpoint"), "", http.StatusOK)
-	if announced := second.Header.Get("Workpulling-Checkpoint-Bytes"); got != largest || announced != "65536" {
+	if announced := second.Header.Get("Workpulling-Checkpoint-Bytes"); got != largest || announced != "1048576" {
 		t.Errorf("the next attempt got a checkpoint of %d bytes, announced as %q", len(got), announced)
 	}
 }

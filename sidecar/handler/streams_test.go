@@ -114,7 +114,7 @@ func TestOutcomesOfAStream(t *testing.T) {
 		"a new worker":            {&appv1.Outcome{Result: appv1.Result_RESULT_NACK, ReplaceWorker: true}, endpoint.Result{Outcome: protocol.Nacked, AskedReplacement: true}},
 		"a delay of nothing":      {&appv1.Outcome{Result: appv1.Result_RESULT_DELAY}, endpoint.Result{Outcome: protocol.Delayed, RetryAfter: time.Second}},
 		"a delay into the past":   {&appv1.Outcome{Result: appv1.Result_RESULT_DELAY, RetryAfterMilliseconds: -1 << 63}, endpoint.Result{Outcome: protocol.Delayed, RetryAfter: time.Second}},
-		"a delay for ever":        {&appv1.Outcome{Result: appv1.Result_RESULT_DELAY, RetryAfterMilliseconds: 1<<63 - 1}, endpoint.Result{Outcome: protocol.Delayed, RetryAfter: time.Hour}},
+		"a delay for ever":        {&appv1.Outcome{Result: appv1.Result_RESULT_DELAY, RetryAfterMilliseconds: 1<<63 - 1}, endpoint.Result{Outcome: protocol.Delayed, RetryAfter: protocol.MaxRetryAfter}},
 		"hand back":               {&appv1.Outcome{Result: appv1.Result_RESULT_HAND_BACK, Reason: "not mine"}, endpoint.Result{Outcome: protocol.HandedBack, Reason: "not mine"}},
 		"a long reason is cut":    {&appv1.Outcome{Result: appv1.Result_RESULT_NACK, Reason: long}, endpoint.Result{Outcome: protocol.Nacked, Reason: long[:protocol.MaxReasonBytes]}},
 		"no result is a failure":  {&appv1.Outcome{Reason: "?"}, endpoint.Result{Outcome: protocol.Nacked, Reason: "the app's result is not understood"}},

@@ -147,7 +147,7 @@ func (s *steered) fail(ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
 		s.add(client.Submission{ID: id, Payload: []byte(id)})
-		s.prints("jobs get jobs --wait "+id, 0, `State: +dead-lettered`)
+		s.prints("jobs get jobs --wait "+id, 0, `State: +failed`)
 	}
 }
 

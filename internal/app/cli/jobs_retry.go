@@ -24,7 +24,7 @@ func retryCommand(target *targetFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "retry FLOW [ID...]", Short: "Run jobs now that are delayed, backing off, held or dead letters", Args: usageArgs(cobra.MinimumNArgs(1)),
 		Long: `With IDs, retry ends any delay or back-off, or redrives a dead letter. In a paused pool, the job takes the next free slot.
-With filters, it retries each job once that is retrying, or with --state dead-lettered each dead letter. It then never
+With filters, it retries each job once that is retrying, or with --state failed each dead letter. It then never
 starts a job that waits for its own time or for its handler's delay, and a pause still applies. Keys and limits always do.
 
 The ID of a final step releases it, and --state held releases all held steps, after a question. A released step runs
@@ -69,7 +69,7 @@ type bulkRetry struct {
 func (r bulkRetry) text(state string) string {
 	switch {
 	case r.Matched == 0 && state == jobjson.StateRetrying:
-		return "No retrying job matches. To redrive dead letters, use --state dead-lettered.\n"
+		return "No retrying job matches. To redrive dead letters, use --state failed.\n"
 	case r.Matched == 0:
 		return fmt.Sprintf("No %s job matches.\n", state)
 	case state == queue.StatusDeadLettered && r.DryRun:

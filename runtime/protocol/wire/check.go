@@ -13,9 +13,9 @@ import (
 const (
 	// MaxFrameBytes is the size at which encoding starts a new frame; one item more than that still travels alone.
 	MaxFrameBytes = 1 << 20
-	// MaxMessageBytes is the most that a peer may send in one frame: the largest job, its headers and some air.
+	// MaxMessageBytes is the most that a peer may send in one frame: the largest job, its headers, its checkpoint and some air.
 	// A checkpoint fits into that air, and the largest result is smaller than the largest job.
-	MaxMessageBytes = protocol.MaxPayloadBytes + protocol.MaxHeaderBytes + MaxFrameBytes
+	MaxMessageBytes = protocol.MaxPayloadBytes + protocol.MaxHeaderBytes + protocol.MaxCheckpointBytes + MaxFrameBytes
 	// maxItems bounds the repeated fields: no binding has more unsettled deliveries than the largest window.
 	maxItems = protocol.MaxFlowControlWindow
 )

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
@@ -73,7 +74,7 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 	for i, seq := range seqs {
 		held[i], inTree[i] = v.job(seq)
 		if checkpoint, ok := v.bufferedAttachment(kindCheckpoint.key(seq)); ok {
-			checkpoints[i] = slices.Clone(checkpoint)
+			checkpoints[i] = checkpoint
 		}
 	}
 	t, err := v.tree()
@@ -81,6 +82,7 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 		return nil, err
 	}
 	jobs := make([]protocol.Job, len(seqs))
+	checkpointBytes := 0
 	for i, seq := range seqs {
 		switch {
 		case inTree[i]:
@@ -92,9 +94,13 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 			return nil, err
 		}
 		if checkpoint, ok := checkpoints[i]; ok && jobs[i].MessageID != "" {
-			jobs[i].Checkpoint = checkpoint
+			jobs[i].Checkpoint = slices.Clone(checkpoint)
 		} else if jobs[i].MessageID != "" {
 			jobs[i].Checkpoint, _ = t.attachment(kindCheckpoint.key(seq)) // if it is damaged, the job starts over
+		}
+		checkpointBytes += len(jobs[i].Checkpoint)
+		if checkpointBytes >= queue.ReadCheckpointBytes {
+			return jobs[:i+1], nil
 		}
 	}
 	return jobs, nil

@@ -14,10 +14,16 @@ import (
 func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
 	jobs := make([]protocol.Job, len(seqs))
 	err := q.read(ctx, func() {
+		checkpointBytes := 0
 		for i, seq := range seqs {
 			if r := q.rows.unsettled(seq); r != nil {
 				jobs[i] = r.job()
 				jobs[i].Checkpoint = bytes.Clone(q.rows.checkpoints.bySeq[seq])
+			}
+			checkpointBytes += len(jobs[i].Checkpoint)
+			if checkpointBytes >= queue.ReadCheckpointBytes {
+				jobs = jobs[:i+1]
+				return
 			}
 		}
 	})

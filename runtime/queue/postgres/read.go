@@ -26,13 +26,18 @@ func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, err
 	if err != nil {
 		return nil, err
 	}
-	bySeq := make(map[int64]protocol.Job, len(found))
+	bySeq := make(map[int64]jobRow, len(found))
 	for _, j := range found {
-		bySeq[j.seq] = j.job
+		bySeq[j.seq] = j
 	}
 	jobs := make([]protocol.Job, len(seqs))
+	checkpointBytes := 0
 	for i, seq := range seqs {
-		jobs[i] = bySeq[seq] // no job where there is none
+		jobs[i] = bySeq[seq].job // no job where there is none
+		checkpointBytes += bySeq[seq].checkpointBytes
+		if checkpointBytes >= queue.ReadCheckpointBytes { // the statement has ended here too
+			return jobs[:i+1], nil
+		}
 	}
 	return jobs, nil
 }

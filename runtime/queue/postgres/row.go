@@ -131,7 +131,7 @@ func scanJob(row pgx.CollectableRow) (jobRow, error) {
 	if err := row.Scan(&seq, &id, &b.headers, &b.payload, &sum, &checkpoint); err != nil {
 		return jobRow{}, err
 	}
-	j := jobRow{seq: seq, job: protocol.Job{MessageID: string(id), Payload: b.payload}}
+	j := jobRow{seq: seq, job: protocol.Job{MessageID: string(id), Payload: b.payload}, checkpointBytes: len(checkpoint)}
 	headers, err := b.decodeHeaders()
 	if err != nil || len(b.payload) == 0 || sum != b.checksum(queue.JobRef{MessageID: j.job.MessageID, StoreSeq: seq}) {
 		return jobRow{}, &queue.DamagedError{StoreSeq: seq, MessageID: j.job.MessageID, Err: errors.New("wrong checksum")}
@@ -144,6 +144,8 @@ func scanJob(row pgx.CollectableRow) (jobRow, error) {
 type jobRow struct {
 	seq int64
 	job protocol.Job
+	// checkpointBytes is the stored length, also of a damaged checkpoint.
+	checkpointBytes int
 }
 
 func (b body) decodeHeaders() (map[string]string, error) {

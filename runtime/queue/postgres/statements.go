@@ -2,9 +2,12 @@ package postgres
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // statements holds the SQL for one schema.
@@ -193,8 +196,12 @@ func statementsOf(schema string, has additions) *statements {
 
 		allJobs: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 ORDER BY flow, seq`),
 
-		readJobs: in(`SELECT j.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
-			SELECT seq, message_id, headers, payload, body_sum, {{checkpoint|NULL::bytea}} FROM $S.jobs WHERE $BY_SEQ) AS j`),
+		// The server knows the length of a checkpoint without reading it.
+		readJobs: in(`SELECT seq, message_id, headers, payload, body_sum, checkpoint FROM (
+				SELECT j.*, sum(octet_length(j.checkpoint)) OVER (ORDER BY u.place ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
+				FROM unnest($2::bigint[]) WITH ORDINALITY AS u (n, place) CROSS JOIN LATERAL (
+					SELECT seq, message_id, headers, payload, body_sum, {{checkpoint|NULL::bytea}} AS checkpoint FROM $S.jobs WHERE $BY_SEQ) AS j) AS r
+			WHERE coalesce(earlier, 0) < ` + strconv.Itoa(queue.ReadCheckpointBytes)),
 		lookup:      in(`SELECT e.*, ` + isAccepted + ` FROM (SELECT $2::bytea) AS u (id) CROSS JOIN LATERAL $OF_ID`),
 		deadLetters: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND status = 2 ORDER BY flow, seq LIMIT $3`),
 		orphans: in(`(SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND NOT accepted AND stored_at < $3

@@ -177,6 +177,23 @@ var checkpoints = []scenario{
 			f.checkAcrossRestart(func() { f.equal("jobs", f.read(1, 2), []protocol.Job{want, jobOf("b")}) })
 		}
 	}},
+	{"large checkpoints end a read early", func(f *fixture) {
+		var b queue.Batch
+		for _, r := range f.store("a", "b", "c", "d", "none")[:4] {
+			b.Checkpoints = append(b.Checkpoints, checkpointOf(r, strings.Repeat("x", queue.ReadCheckpointBytes/3)))
+		}
+		f.apply(b)
+		idsOf := func(seqs ...int64) (ids []string) {
+			for _, job := range f.read(seqs...) {
+				ids = append(ids, job.MessageID)
+			}
+			return ids
+		}
+		f.checkAcrossRestart(func() {
+			f.equal("the start of a long read", idsOf(5, 4, 9, 3, 2, 1), []string{"none", "d", "", "c", "b"})
+			f.equal("a read that fits", idsOf(1, 2, 5), []string{"a", "b", "none"})
+		})
+	}},
 	{"a checkpoint outlasts a dead letter and ends with its job", func(f *fixture) {
 		a := ref("a", 1)
 		f.apply(queue.Batch{

@@ -98,7 +98,7 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		if valid := request.Percent >= 0 && request.Percent <= 100; err != nil || !valid {
 			return request, fmt.Errorf("%q is not a number from 0 to 100", args[0])
 		}
-		request.Message = fmt.Sprintf("%.*s", protocol.MaxProgressBytes, strings.Join(args[1:], " "))
+		request.Message = fmt.Sprintf("%.*s", 2*protocol.MaxProgressBytes, strings.Join(args[1:], " ")) // the sidecar cuts it further, and logs that
 	case request.Verb == verbExtend && len(args) == 1:
 		request.Duration, err = timetext.Duration(args[0])
 		if err != nil || request.Duration < time.Millisecond {
@@ -108,6 +108,9 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		request.Duration, err = timetext.Duration(args[0])
 		if err != nil || request.Duration < 0 {
 			return request, fmt.Errorf("%q is not a duration such as 90 or 5m", args[0])
+		}
+		if request.Duration > protocol.MaxRetryAfter {
+			return request, fmt.Errorf("%q is more than the longest delay, 3650 days", args[0])
 		}
 	case request.Verb == verbSave && len(args) <= 1:
 		request.NoWait = len(args) == 1

@@ -904,7 +904,7 @@ type Outcome struct {
 	Result     Result                 `protobuf:"varint,2,opt,name=result,proto3,enum=workpulling.app.v1.Result" json:"result,omitempty"`
 	// reason is a short text for people, of any result but a confirmation. It must hold no payload. At most 1,024 bytes are kept.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// retry_after_milliseconds belongs to RESULT_DELAY: not before that much time has passed. It is held between a second and an hour.
+	// retry_after_milliseconds belongs to RESULT_DELAY: not before that much time has passed. It is held between a second and 3650 days.
 	RetryAfterMilliseconds int64 `protobuf:"varint,4,opt,name=retry_after_milliseconds,json=retryAfterMilliseconds,proto3" json:"retry_after_milliseconds,omitempty"`
 	// output is the job's result, or the answer of a failure, of which the first KiB is kept.
 	Output            []byte `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
@@ -1030,7 +1030,7 @@ type Report struct {
 	Progress   *Progress              `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	// extend_timeout_milliseconds moves the handler's deadline to at least that long from now.
 	ExtendTimeoutMilliseconds int64 `protobuf:"varint,3,opt,name=extend_timeout_milliseconds,json=extendTimeoutMilliseconds,proto3" json:"extend_timeout_milliseconds,omitempty"`
-	// checkpoint has at most 64 KiB, and replaces the job's checkpoint. An empty one removes it.
+	// checkpoint has at most 1 MiB, and replaces the job's checkpoint. An empty one removes it.
 	Checkpoint []byte `protobuf:"bytes,4,opt,name=checkpoint,proto3,oneof" json:"checkpoint,omitempty"`
 	// checkpoint_no_wait asks for the reply pending at once. The sidecar then stores the newest checkpoint as soon as it can.
 	CheckpointNoWait bool `protobuf:"varint,5,opt,name=checkpoint_no_wait,json=checkpointNoWait,proto3" json:"checkpoint_no_wait,omitempty"`
