@@ -99,7 +99,7 @@ async function submit(connectionString?: string): Promise<void> {
   const open = await confirm.submit("open", { transaction });
   await assert.rejects(open.wait({ timeout: 0.2 }), { name: "NotFinished" });
   const [{ state }] = await Promise.all([open.wait(), transaction.query("COMMIT")]);
-  assert.equal(state, "confirmed");
+  assert.equal(state, "succeeded");
   transaction.release();
   await pool.end();
 }

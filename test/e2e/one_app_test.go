@@ -31,9 +31,9 @@ const (
 {apiVersion: v1, kind: Secret, metadata: {name: shop-outbox}, stringData: {url: %[1]q}}`
 	oneAppReport = `pay-17 paid
 charge-17 receipt 17
-charge-13 dead-lettered
+charge-13 failed
 remind-17 cancelled
-remind-18 stored
+remind-18 scheduled
 reminders 1
 failed charges 1`
 )

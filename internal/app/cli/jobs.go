@@ -57,7 +57,7 @@ const jobFilterFlags = "--state, --key, --type, --since, --id-prefix or --batch-
 func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string) (check func() error) {
 	words := make([]string, len(states))
 	for i, state := range states {
-		words[i] = jobjson.Word(state)
+		words[i] = jobtext.State(client.Job{State: state})
 	}
 	known := strings.Join(words, ", ")
 	cmd.Flags().StringVar(&filter.State, "state", "", "only jobs in this state: "+known)

@@ -17,7 +17,7 @@ func TestErasingAKeyNamesTheJobsThatItLeaves(t *testing.T) {
 	s.prints("submit jobs --batch-id other --wait --lines "+s.file("other", "bob\n"), 0)
 	s.prints("submit jobs --batch-id may --key acme --lines "+s.file("may", "secret\nbad-secret\n"), 0)
 	s.add(client.Submission{ID: "reminder", Key: "acme", Payload: []byte("x"), Delay: time.Hour})
-	s.until("jobs list jobs", `(?s)may-1 +succeeded.*may-2 +dead-lettered`)
+	s.until("jobs list jobs", `(?s)may-1 +succeeded.*may-2 +failed`)
 	s.prints("jobs get jobs may-1", 0, `secret`)
 
 	for _, mistake := range []string{"--yes", "--key= --yes", "may-1 --key acme --yes", "may-1"} {

@@ -16,9 +16,9 @@ func TestFindingAJobByItsArguments(t *testing.T) {
 	s := startSteeredSpec(t, "results: {}, history: {inputs: Enabled}")
 	s.prints("submit jobs --batch-id may --lines "+s.file("may", "ana-1\nbad-Ana\nbob\n"), 0)
 	s.add(client.Submission{ID: "reminder", Payload: []byte("\x1b[2J ana"), Delay: time.Hour})
-	s.until("jobs list jobs", `(?s)may-1 +succeeded.*ana-1.*may-2 +dead-lettered.*bad-Ana.*may-3 +succeeded`)
+	s.until("jobs list jobs", `(?s)may-1 +succeeded.*ana-1.*may-2 +failed.*bad-Ana.*may-3 +succeeded`)
 
-	found := s.prints("jobs list jobs --contains ANA", 0, `(?s)reminder +scheduled.*may-2 +dead-lettered.*may-1 +succeeded`, `Found 3 in 4 jobs`)
+	found := s.prints("jobs list jobs --contains ANA", 0, `(?s)reminder +scheduled.*may-2 +failed.*may-1 +succeeded`, `Found 3 in 4 jobs`)
 	s.Expect(found).NotTo(gomega.ContainSubstring("\x1b"))
 	s.prints("jobs list jobs --contains ana --limit 1", 0, `reminder`, `add --after 4\.`)
 	s.prints("jobs list jobs --contains ana --after 4 --state succeeded", 0, `may-1`, `Found 1 in 2 jobs`)

@@ -23,7 +23,7 @@ func listJobs(jobs []client.Job) table {
 	for _, job := range jobs {
 		reason := cmp.Or(jobtext.Failure(job.Reason), job.BlockedBy, unlessZero("delayed: %s", jobtext.Failure(job.DelayReason)),
 			jobtext.Failure(job.LastFailure.Reason))
-		t.add(job.ID, jobjson.Word(cmp.Or(job.Phase, job.State)), job.Key, unusualPriority(job), age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
+		t.add(job.ID, jobtext.State(job), job.Key, unusualPriority(job), age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
 			reason, job.Type, jobDuration(job), job.Arguments)
 	}
 	return t.compact()
@@ -102,7 +102,7 @@ func indented(title, text string) string {
 }
 
 func describeJob(job client.Job, awaited, input string) string {
-	state := jobjson.Word(cmp.Or(job.Phase, job.State)) + unlessZero(" (%s)", job.BlockedBy)
+	state := jobtext.State(job) + unlessZero(" (%s)", job.BlockedBy)
 	if job.CancelRequested {
 		state += ", asked to cancel"
 	}

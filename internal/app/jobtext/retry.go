@@ -1,15 +1,29 @@
 package jobtext
 
 import (
+	"cmp"
+
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/runtime/jobjson"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/waits"
 )
 
 // Retrying reports whether a job waits after it has failed.
 func Retrying(job client.Job) bool {
 	return Waits(job) && (job.Attempts > 0 || job.LastFailure.Reason != "")
+}
+
+// State returns the word for a job's state that also selects it in a filter, as the SDKs have it.
+func State(job client.Job) string {
+	switch {
+	case Retrying(job):
+		return jobjson.StateRetrying
+	case job.State == queue.StatusDeadLettered:
+		return jobjson.StateFailed
+	}
+	return jobjson.Word(cmp.Or(job.Phase, job.State))
 }
 
 // MaySucceed reports whether a retrying job is doing anything but wait out a failure.

@@ -172,7 +172,7 @@ def test_the_repeat_ends_at_the_timeout(quick_repeat, server, caller):
 def test_waits_and_look_ups_keep_their_limits(quick_repeat, server, caller):
     server.plan = ["late", "late"]
     job = caller.client.job("a")
-    assert (caller.done(job.wait()).state, caller.done(job.status()).state) == ("confirmed", "confirmed")
+    assert (caller.done(job.wait()).state, caller.done(job.status()).state) == ("succeeded", "succeeded")
     assert len(server.seen) == 2
 
 

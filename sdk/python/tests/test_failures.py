@@ -79,7 +79,7 @@ def test_a_result_that_cannot_travel_is_omitted(result, explanation):
     assert (response.status_code, response.content, len(header) <= 200) == (204, b"", True)
     assert unquote(header, errors="strict") == "JSON cannot hold " + explanation
     outcome = run_job(app, 1)
-    assert (outcome.state, explanation in str(outcome.error)) == ("confirmed", True)
+    assert (outcome.state, explanation in str(outcome.error)) == ("succeeded", True)
 
 
 def test_work_that_has_not_run_fails_the_job():
@@ -181,7 +181,7 @@ def test_a_failed_call_is_freed_and_halved(is_async, monkeypatch):
 def test_retries_do_not_share_a_call_with_fresh_jobs():
     calls = []
     app = batched_worker(max_size=4, max_wait=0.01)(lambda numbers: calls.append(numbers) or numbers)
-    assert run_together(app, [1, 2, 1, 3]) == ["confirmed"] * 4
+    assert run_together(app, [1, 2, 1, 3]) == ["succeeded"] * 4
     assert calls == [[0, 2], [1, 3]]
 
 

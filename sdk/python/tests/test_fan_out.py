@@ -66,7 +66,7 @@ def test_a_retry_in_another_order_stores_only_the_missing_members():
         interrupted.submit()
         assert jobs.submitted[0].run().state == "failed"
         assert {job.type for job in jobs.submitted[1:]} == {"square"}
-        assert jobs.submitted[0].run().state == "confirmed"
+        assert jobs.submitted[0].run().state == "succeeded"
         assert jobs.submitted[0].run().submitted == []
         assert jobs.run()[-1].result == sum(number**2 for number in [1, 2, 2, 2, 3, *range(10, 507)])
 
@@ -96,7 +96,7 @@ def paginate(step: bool, named: bool) -> None:
 
 @pytest.mark.parametrize(
     ("step", "named", "state", "results"),
-    [(False, False, "confirmed", [4, 9]), (True, True, "confirmed", [4, 4, 9, 9]), (True, False, "rejected", [4, 4])],
+    [(False, False, "succeeded", [4, 9]), (True, True, "succeeded", [4, 4, 9, 9]), (True, False, "rejected", [4, 4])],
 )
 def test_a_further_page_is_stored_or_rejects_its_job(step, named, state, results):
     with capture(app) as jobs:
@@ -242,7 +242,7 @@ def test_a_failed_member_holds_the_final_step():
     with capture(app, raise_errors=False) as jobs:
         batch = square.batch([-1, 2], then=total.options(priority="high").prepare())
         failing, _, final_step = jobs.submitted
-        assert [outcome.state for outcome in jobs.run()] == ["failed", "confirmed"]
+        assert [outcome.state for outcome in jobs.run()] == ["failed", "succeeded"]
         assert batch.counts() == BatchCounts(total=2, unfinished=0, succeeded=1, failed=1, cancelled=0)
         with pytest.raises(NotFinished, match=r"held by the member .* dead-lettered"):
             total.job(final_step.id).wait()

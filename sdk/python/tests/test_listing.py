@@ -27,6 +27,24 @@ def test_jobs_reads_pages_on_demand_and_past_an_empty_one():
     assert server.paths[-1] == "/v1/flows/f/jobs?type=a%26b&since=2030-01-02T12%3A00%3A00%2B00%3A00&after=9&limit=1000"
 
 
+@pytest.mark.parametrize(
+    ("job", "state", "finished"),
+    [
+        ({"state": "stored", "phase": "scheduled"}, "scheduled", False),
+        ({"state": "stored", "phase": "scheduled", "attempts": 1}, "retrying", False),
+        ({"state": "stored", "phase": "runnable", "lastFailure": {"reason": "in an outage"}}, "retrying", False),
+        ({"state": "stored", "phase": "running", "attempts": 1}, "running", False),
+        ({"state": "confirmed", "attempts": 1}, "succeeded", True),
+        ({"state": "dead-lettered", "attempts": 1}, "failed", True),
+        ({"state": "dropped"}, "dropped", True),
+    ],
+)
+def test_a_job_has_one_word_for_its_state(job, state, finished):
+    with intake((200, {}, json.dumps(JOB | job))) as server:
+        status = Client("f", url=server.url).job("a").status()
+    assert (status.state, status.finished) == (state, finished)
+
+
 @pytest.mark.parametrize("since", [3600, datetime.timedelta(hours=1)])
 def test_an_age_is_the_same_time_on_each_page(since):
     async def collect():

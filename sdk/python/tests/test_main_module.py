@@ -34,5 +34,5 @@ def test_the_task_runs_or_the_worker_names_the_cause(arguments, package, early, 
     (tmp_path / "site_/billing.py").write_text(f"import {package}shop\n@{package}shop.app.task\ndef charge(): pass")
     environment = os.environ | {"PYTHONPATH": os.pathsep.join([str(tmp_path), *sys.path])}
     done = subprocess.run([sys.executable, *arguments], cwd=tmp_path, env=environment, capture_output=True, text=True)
-    assert done.stdout == ("confirmed\n" if runs else "delayed\n"), done.stderr
+    assert done.stdout == ("succeeded\n" if runs else "delayed\n"), done.stderr
     assert ("'charge' cannot run, because this program was loaded twice" in done.stderr) != runs

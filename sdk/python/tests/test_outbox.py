@@ -207,7 +207,7 @@ def test_a_captured_job_does_not_join_the_transaction_of_its_test():
     parent = shop.task(lambda: member.batch([1]).id, name="parent")
     with capture(shop, eager=True) as jobs:
         parent.submit()
-        assert [(job.options, job.outcome.state) for job in jobs.submitted] == [({}, "confirmed")] * 2
+        assert [(job.options, job.outcome.state) for job in jobs.submitted] == [({}, "succeeded")] * 2
 
 
 def test_run_job_records_what_a_task_submits():

@@ -31,7 +31,7 @@ def test_a_job_that_waits_for_its_own_flow_is_rejected(wait):
 def test_a_job_can_wait_for_another_flow_or_with_the_option(wait, options):
     *apps, waiting = shop_with(wait, **options)
     with capture(*apps):
-        assert waiting.submit().result() in (2, "confirmed", [2])
+        assert waiting.submit().result() in (2, "succeeded", [2])
 
 
 def test_a_job_can_read_a_finished_job_of_its_own_flow():

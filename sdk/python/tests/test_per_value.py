@@ -75,7 +75,7 @@ def test_a_value_that_submit_writes_is_never_rejected(annotation, values):
         task.submit()
         for value in values:
             task.submit(account=value)
-        assert [outcome.state for outcome in jobs.run()] == ["confirmed"] * (1 + len(values))
+        assert [outcome.state for outcome in jobs.run()] == ["succeeded"] * (1 + len(values))
 
 
 @pytest.mark.parametrize(

@@ -119,9 +119,9 @@ def test_a_capture_raises_as_a_flow_does():
 def test_a_job_that_has_run_before_goes_on():
     with capture(app) as jobs:
         parent.submit()
-        assert [jobs.submitted[0].run().state for _ in range(2)] == ["delayed", "confirmed"]
+        assert [jobs.submitted[0].run().state for _ in range(2)] == ["delayed", "succeeded"]
         assert isinstance(run_job(parent, {}, checkpoint=1).error, IdReused)
-        assert run_job(parent, {}, checkpoint=1, attempt=2).state == "confirmed"
+        assert run_job(parent, {}, checkpoint=1, attempt=2).state == "succeeded"
 
 
 def found(id, sequence):

@@ -169,7 +169,7 @@ def test_a_replacement_under_a_full_id_replaces_that_job(also_captured, in_batch
 
 def test_a_replaced_final_step_follows_the_same_batch(also_captured):
     batch = read.batch(["a"], then=fail.prepare())
-    assert fail.job(final_step_of(batch)).wait(TIMEOUT).state == "dead-lettered"
+    assert fail.job(final_step_of(batch)).wait(TIMEOUT).state == "failed"
     assert bind.options(id=final_step_of(batch), replace=True).submit("title").result(TIMEOUT) == ["title", "A"]
 
 
@@ -181,11 +181,11 @@ def test_only_an_id_that_looks_full_needs_a_job_to_replace(also_captured):
     assert (own.submit("b"), first.result(TIMEOUT)) == (first, "B")
 
 
-@pytest.mark.parametrize(("alias", "page", "state"), [("succeeded", "a", "confirmed"), ("failed", "", "dead-lettered")])
-def test_a_list_takes_the_alias_of_a_state(also_captured, alias, page, state):
-    handle = read.options(key=alias).submit(page)
+@pytest.mark.parametrize(("state", "page"), [("succeeded", "a"), ("failed", "")])
+def test_the_state_of_a_job_is_the_word_that_filters_it(also_captured, state, page):
+    handle = read.options(key=state).submit(page)
     assert handle.wait(TIMEOUT).state == state
-    assert [job.id for job in app.client.jobs(state=alias, key=alias)] == [handle.id]
+    assert [(job.id, job.state) for job in app.client.jobs(state=state, key=state)] == [(handle.id, state)]
 
 
 def test_unique_calls_share_a_job_until_it_starts(also_captured):
@@ -256,7 +256,7 @@ def test_each_way_to_submit_keeps_the_types(also_captured):
 
 def test_a_task_has_its_own_attempts_and_keeps_its_traceback():
     status = fail.submit().wait(TIMEOUT)
-    assert (status.state, status.attempts) == ("dead-lettered", 2)
+    assert (status.state, status.attempts) == ("failed", 2)
     assert status.reason.endswith("KeyError: 'customer'")
     assert 'raise KeyError("customer")' in status.details["history"][-1]["output"]["text"]
 

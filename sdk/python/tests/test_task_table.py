@@ -205,7 +205,7 @@ def test_a_task_with_one_attempt_runs_only_if_its_start_is_recorded_or_cannot_be
 
 def test_the_helpers_run_a_limited_task_and_announce_nothing(sidecar):
     task = App("f").task(lambda: current_job().failure, name="a", concurrency=1, rate="1/d")
-    assert run_job(task, {}).state == "confirmed"
+    assert run_job(task, {}).state == "succeeded"
     assert run_job(task, {}, failure=Failure("x", "why")).result == ["x", "why"]
     assert not sidecar.bodies
 
@@ -241,7 +241,7 @@ def test_a_retry_withdraws_the_captured_failure_job():
     app, load, marked = failing_app(ValueError())
     with capture(app) as jobs:
         load.submit(7)
-        assert [jobs.submitted[0].run().state for _ in range(2)] == ["failed", "confirmed"]
+        assert [jobs.submitted[0].run().state for _ in range(2)] == ["failed", "succeeded"]
         assert (jobs.run(), marked) == ([], [])
 
 
@@ -336,7 +336,7 @@ def test_captured_jobs_that_run_together_keep_their_limits(limits, unique, peaks
         return [outcome.state for outcome in await asyncio.gather(*runs)]
 
     with capture(app) as jobs:
-        assert asyncio.run(run_all()) == ["confirmed"] * 6
+        assert asyncio.run(run_all()) == ["succeeded"] * 6
     assert {name: seen[name] for name in peaks} == peaks
 
 

@@ -273,7 +273,7 @@ def test_only_a_committed_job_runs_with_asyncio(run, url, library):
         await opened.commit()
         await opened.close()
         assert (await committed.result(TIMEOUT)).items() >= {"text": TEXT, "key": TEXT}.items()
-        assert (await confirm.ajob(committed.id).status()).state == "confirmed"
+        assert (await confirm.ajob(committed.id).status()).state == "succeeded"
         await app.async_client.close()
         return rolled_back
 
@@ -572,10 +572,10 @@ def test_a_session_refuses_a_job_that_nothing_would_commit(run, url, library):
         with pytest.raises(TypeError, match="has written nothing"):
             task.submit(f"after the commit of {order.id}")
         assert session.get(Order, order.id) is order
-    assert [handle.wait(TIMEOUT).state for handle in (before_the_flush, after_the_flush)] == ["confirmed"] * 2
+    assert [handle.wait(TIMEOUT).state for handle in (before_the_flush, after_the_flush)] == ["succeeded"] * 2
 
     with Session(engine.execution_options(isolation_level="AUTOCOMMIT")) as session:
-        assert with_default(session).submit("autocommit").wait(TIMEOUT).state == "confirmed"
+        assert with_default(session).submit("autocommit").wait(TIMEOUT).state == "succeeded"
 
 
 @pytest.mark.parametrize("library", ["psycopg", "Session"])
@@ -596,7 +596,7 @@ def test_async_code_refuses_a_job_that_nothing_would_commit(run, url, library):
     id = asyncio.run(submit())
     with psycopg.connect(url) as connection:
         await_empty_outbox(connection)
-    assert confirm.job(id).wait(TIMEOUT).state == "confirmed"
+    assert confirm.job(id).wait(TIMEOUT).state == "succeeded"
 
 
 def test_djangos_connection_serves_async_code(run, url):
@@ -652,7 +652,7 @@ def test_an_async_job_joins_only_a_block_that_it_has_opened(run, url, library):
 
     assert asyncio.run(arun_job(App("shop").task(parent), {})).error is None
     assert_never_stored(url, handles[0])
-    assert confirm.job(handles[1].id).wait(TIMEOUT).state == "confirmed"
+    assert confirm.job(handles[1].id).wait(TIMEOUT).state == "succeeded"
 
 
 def test_a_factory_of_sessions_is_no_default(url):

@@ -377,7 +377,7 @@ def test_data_that_json_would_lose_is_refused_on_every_way(value, fault):
             task.batch([value])
     assert not jobs.submitted
     for outcome in (run_job(worker(lambda _: value), 1), run_job(returning(EMPTY, value), {})):
-        assert (outcome.state, outcome.result) == ("confirmed", None)
+        assert (outcome.state, outcome.result) == ("succeeded", None)
         assert re.search(fault, str(outcome.error))
 
 
@@ -411,7 +411,7 @@ def test_a_result_that_would_change_is_omitted_every_time(annotation, value):
         for handle in (task.submit(), task.submit()):
             with pytest.raises(ResultUnavailable):
                 handle.result()
-            assert handle.status().state == "confirmed"
+            assert handle.status().state == "succeeded"
 
 
 @pytest.mark.parametrize(

@@ -32,6 +32,24 @@ def post(app, client="127.0.0.1", headers=JOB, content=b""):
     return asyncio.run(send())
 
 
+def caused_by(cause):
+    error = RuntimeError("wrapped")
+    error.__cause__ = cause
+    return error
+
+
+def test_a_delay_beyond_that_of_a_submission_is_refused():
+    for seconds in (3650 * 86400 + 1, float("inf")):
+        with pytest.raises(ValueError, match="at most 3650 days"):
+            Delay(seconds)
+
+
+@pytest.mark.parametrize(("size", "state", "saved"), [(1 << 20, "succeeded", True), ((1 << 20) + 1, "rejected", False)])
+def test_a_checkpoint_is_saved_or_rejects_its_job(size, state, saved):
+    outcome = run_job(worker(lambda _, job: job.save_checkpoint("x" * (size - len('""')))), {})
+    assert (outcome.state, outcome.checkpoint is not None) == (state, saved)
+
+
 @pytest.mark.parametrize(
     ("error", "status", "text", "retry_after"),
     [
@@ -41,7 +59,11 @@ def post(app, client="127.0.0.1", headers=JOB, content=b""):
         (Cancelled("gone"), 500, "Cancelled: gone", None),
         (Reject("no address"), 422, "Reject: no address", None),
         (Delay(0.2), 503, "Delay: 1 s", "1"),
-        (Delay(float("inf"), "busy"), 503, "Delay: busy", "3600"),
+        (Delay(3650 * 86400, "busy"), 503, "Delay: busy", "315360000"),
+        (caused_by(Reject("gone")), 422, "Reject: gone", None),
+        (ExceptionGroup("", [Delay(5), ExceptionGroup("", [caused_by(Delay(9))])]), 503, "Delay: 9 s", "9"),
+        (ExceptionGroup("", [Delay(5), Reject("gone")]), 422, "Reject: gone", None),
+        (ExceptionGroup("", [Reject("gone"), ExceptionGroup("", [KeyError("price")])]), 500, "KeyError: 'price'", None),
         (Delay(float("nan")), 503, "Delay: 1 s", "1"),
     ],
 )
@@ -162,7 +184,7 @@ def test_run_job_records_reports():
         return Order(number=job.attempt)
 
     outcome = run_job(render, {"frames": 4}, checkpoint=2, attempt=7)
-    assert (outcome.state, outcome.result, outcome.checkpoint) == ("confirmed", {"number": 7}, 4)
+    assert (outcome.state, outcome.result, outcome.checkpoint) == ("succeeded", {"number": 7}, 4)
     assert outcome.progress == [(75, "frame 2"), (100, "frame 3")]
     assert run_job(render, {"frames": 1}, draining=True).state == "delayed"
     assert run_job(render, {"frames": 1}, cancelled=True).state == "cancelled"
@@ -177,8 +199,8 @@ def test_startup_runs_once_before_the_first_job():
 @pytest.mark.parametrize(
     ("handler", "states"),
     [
-        (lambda numbers: [Delay() if number else 1 for number in numbers], ["confirmed", "delayed", "delayed"]),
-        (lambda numbers: [1 / number for number in numbers], ["failed", "confirmed", "confirmed"]),
+        (lambda numbers: [Delay() if number else 1 for number in numbers], ["succeeded", "delayed", "delayed"]),
+        (lambda numbers: [1 / number for number in numbers], ["failed", "succeeded", "succeeded"]),
         (lambda numbers: [], ["failed"] * 3),
         (lambda numbers: None, ["failed"] * 3),
     ],

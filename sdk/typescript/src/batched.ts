@@ -4,7 +4,7 @@ import { AsyncResource } from "node:async_hooks";
 import { types } from "node:util";
 import type { DecodingOptions } from "./codec.js";
 import { withScope } from "./context.js";
-import { asError, Cancelled, isDelay } from "./errors.js";
+import { asError, Cancelled, decisionIn, isDelay } from "./errors.js";
 import type { Attempt, Job } from "./job.js";
 import { withLibraryScopes } from "./libraries.js";
 import { checkOptions } from "./options.js";
@@ -113,7 +113,7 @@ class Collector<Payload> {
       await Promise.all(group.map((entry, index) => Promise.resolve(outcomes[index]).catch(asError).then(entry.end)));
     } catch (thrown) {
       const error = asError(thrown);
-      if (group.length > 1 && !isDelay(error)) {
+      if (group.length > 1 && !isDelay(decisionIn(error) ?? error)) {
         console.warn("workpulling: a call with %d jobs failed, so each half is tried: %s", group.length, String(error));
         return false;
       }

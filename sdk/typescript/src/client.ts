@@ -126,11 +126,11 @@ export class JobHandle<Result = unknown> {
     await this.#checkWait(options);
     for (;;) {
       const status = statusOf(jsonOf(await this.#onceKnown(wait, () => this.#flow.poll(this.id, "", wait))));
-      if (status.state === "confirmed") await this.#checkSuccess(options.signal);
-      if (status.state !== "stored") return status;
+      if (status.state === "succeeded") await this.#checkSuccess(options.signal);
+      if (status.finished) return status;
       this.#flow.jobWarnings.report(status.details);
       if (now() >= (wait.deadline ?? Infinity)) {
-        const message = `the job ${this.id} is ${status.phase ?? "stored"} after ${options.timeout ?? 0} s`;
+        const message = `the job ${this.id} is ${status.state} after ${options.timeout ?? 0} s`;
         throw new NotFinished(message, { problem: "not-finished", jobId: this.id });
       }
     }
@@ -199,7 +199,7 @@ export class JobHandle<Result = unknown> {
     }
     if (timeout === 0 || !this.#flow.forbidsWait) return;
     const hasEnded = await this.status({ signal }).then(
-      ({ state }) => state !== "stored",
+      ({ finished }) => finished,
       (error: unknown) => {
         if (!isUnknownJob(error)) throw error;
         return !this.#inserted;
@@ -379,9 +379,9 @@ async function checkRepeat(
   if (!replace) return;
   let cause = "it has ended";
   if (receipt.state === "stored") {
-    const { state, worker } = await flow.lookUp(receipt.id, sending);
-    if (state === "stored" && !worker) return; // an equal job that waits needs no replacement
-    if (state === "stored") cause = "a worker has it";
+    const { finished, worker } = await flow.lookUp(receipt.id, sending);
+    if (!finished && !worker) return; // an equal job that waits needs no replacement
+    if (!finished) cause = "a worker has it";
   }
   throw new IdReused(`job ${JSON.stringify(id)} was not replaced, because ${cause}; ${UNIQUE_ADVICE}`, details);
 }

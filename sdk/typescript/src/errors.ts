@@ -9,6 +9,24 @@ const STATUS = Symbol.for("workpulling.status");
 export const responseStatusOf = (error: Error): number => (STATUS in error ? Number(error[STATUS]) : 500);
 export const isDelay = (error: Error): error is Delay => responseStatusOf(error) === 503;
 
+export const MAX_DELAY_SECONDS = 3650 * 86400;
+
+/**
+ * Returns the Reject or Delay that an error is or has as its cause. An AggregateError needs one in each of its errors.
+ *
+ * Of several, a Reject takes precedence, and then the longest Delay.
+ */
+export function decisionIn(error: unknown, outer: readonly Error[] = []): Error | undefined {
+  if (!isError(error) || outer.includes(error)) return undefined; // causes can form a cycle
+  if (responseStatusOf(error) !== 500) return error;
+  const inner: unknown[] = error instanceof AggregateError ? error.errors : [error.cause];
+  const decisions = inner.flatMap((each) => decisionIn(each, [...outer, error]) ?? []);
+  if (decisions.length < inner.length) return undefined;
+  return decisions.find((decision) => !isDelay(decision)) ?? decisions.filter(isDelay).toSorted(longestFirst)[0];
+}
+
+const longestFirst = (a: Delay, b: Delay): number => b.seconds - a.seconds;
+
 // Each class states its name, because a minifier changes the name of a class.
 
 /** Throw it for a job that can never succeed. The job becomes a dead letter at once. */
@@ -17,15 +35,16 @@ export class Reject extends Error {
   readonly [STATUS] = 422;
 }
 
-/** Throw it to run the job again later, without using an attempt. */
+/** Throw it to run the job again later, without using an attempt. More than 3650 days throw RangeError. */
 export class Delay extends Error {
   override name = "Delay";
   readonly [STATUS] = 503;
   readonly seconds: number;
 
   constructor(seconds = 1, reason = "") {
+    if (seconds > MAX_DELAY_SECONDS) throw new RangeError(`a Delay is at most 3650 days, and not ${seconds} seconds`);
     // Any other value would make Retry-After invalid, and the delay a failure.
-    const whole = Math.ceil(Math.min(Math.max(seconds || 1, 1), 3600));
+    const whole = Math.ceil(Math.max(seconds || 1, 1));
     super(reason || `${whole} s`);
     this.seconds = whole;
   }

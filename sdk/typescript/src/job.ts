@@ -5,7 +5,7 @@ import { unescape } from "node:querystring";
 import { setImmediate } from "node:timers/promises";
 import { decodeResult, JSON_TYPE, toJson } from "./codec.js";
 import { askSidecar } from "./connection.js";
-import { asError, Cancelled } from "./errors.js";
+import { asError, Cancelled, Reject } from "./errors.js";
 import { JobLog } from "./job-log.js";
 import { checkOptions } from "./options.js";
 
@@ -52,14 +52,15 @@ export interface Job {
   /**
    * Reports progress, and makes the timeout at least extendTimeout seconds from now. Rejects with Cancelled.
    *
-   * About two reports a second are sent.
+   * About two reports a second are sent. The worker cuts a message above 256 bytes, and logs that.
    */
   readonly progress: (percent?: number, message?: string, options?: { extendTimeout?: number }) => Promise<void>;
   /**
    * Stores a JSON value for the next attempt, and returns whether it is durable. Rejects with Cancelled.
    * While the queue is away it returns false without waiting, and the worker stores the newest value later.
    *
-   * Only the first call of an outage waits, for about 2 s.
+   * Only the first call of an outage waits, for about 2 s. More than 1 MiB rejects with Reject, because each retry
+   * would repeat the work since the last value that fits.
    */
   readonly saveCheckpoint: (value: unknown) => Promise<boolean>;
   /** Asks for a fresh worker in place of this one, once the handler has returned or thrown. */
@@ -83,6 +84,8 @@ interface State {
 // Jobs that end sooner than this need no long poll for their cancellation.
 const WATCH_AFTER_MS = 100;
 const GONE = 410;
+const TOO_LARGE = 413;
+const MAX_CHECKPOINT_BYTES = 1 << 20;
 // The sidecar waits this long once in an outage, and then answers at once.
 const SAVE_ROUTE = "checkpoint?wait=2s";
 
@@ -121,7 +124,7 @@ export class Attempt implements Job {
   #extension = 0;
   // Each chain keeps its requests in order. A checkpoint waits for the queue, and must not hold reports back.
   #reports?: Promise<void>;
-  #saves?: Promise<boolean>;
+  #saves?: Promise<unknown>;
 
   constructor(readonly headers: Job["headers"]) {
     this.id = unescape(headers["ce-workpullingmessageid"] ?? "");
@@ -189,7 +192,11 @@ export class Attempt implements Job {
 
   readonly saveCheckpoint: Job["saveCheckpoint"] = (value) => {
     const body = toJson(value);
-    this.#saves = Promise.resolve(this.#saves).then(async () => {
+    const saved = Promise.resolve(this.#saves).then(async () => {
+      const bytes = Buffer.byteLength(body);
+      if (bytes > MAX_CHECKPOINT_BYTES) {
+        throw new Reject(`a checkpoint has at most 1 MiB, and not ${bytes} bytes; keep large data in your own store`);
+      }
       const notice = (await this.send("PUT", SAVE_ROUTE, body))?.toString().trim(); // empty if it is durable
       if (notice === undefined) return false;
       this.checkpoint = JSON.parse(body);
@@ -197,7 +204,8 @@ export class Attempt implements Job {
       this.#checkpointPending = notice !== "";
       return !this.#checkpointPending;
     });
-    return optional(this.#saves.finally(() => this.#throwIfCancelled()));
+    this.#saves = saved.catch((error: unknown) => this.#warn("PUT /checkpoint", asError(error).message)); // nobody may await it
+    return optional(saved.finally(() => this.#throwIfCancelled()));
   };
 
   readonly replaceWorker: Job["replaceWorker"] = () => {
@@ -294,9 +302,12 @@ export class Attempt implements Job {
     try {
       const answer = await askSidecar(method, `${this.headers["workpulling-job-url"] ?? ""}/${route}`, body, signal);
       if (answer.status < 300) return answer.body;
+      const failure = answer.body.toString().trim();
+      if (answer.status === TOO_LARGE) throw new Reject(failure); // a sidecar or producer of 0.8 takes less
       if (answer.status === GONE) this.notifyCancelled();
-      else this.#warn(`${method} /${route}`, answer.body.toString().trim());
+      else this.#warn(`${method} /${route}`, failure);
     } catch (error) {
+      if (error instanceof Reject) throw error;
       this.#warn(`${method} /${route}`, asError(error).message);
     }
     return undefined;

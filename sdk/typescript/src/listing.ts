@@ -4,7 +4,7 @@ import { inspect } from "node:util";
 import { AccessDenied, Unavailable } from "./errors.js";
 import { type CallOptions, type Flow, jsonOf } from "./flow.js";
 import { PAGE_JOBS } from "./map.js";
-import { type JobStatus, statusOf } from "./status.js";
+import { type HttpState, type JobStatus, statusOf } from "./status.js";
 
 // A larger number is a Unix time, which as an age would select every job.
 const MAX_AGE_SECONDS = 1_000_000_000;
@@ -20,8 +20,8 @@ export interface JobCounts {
 
 /** Selects the jobs that match all members. */
 export interface JobFilter extends CallOptions {
-  /** "unfinished" means "stored", "succeeded" means "confirmed", and "failed" means "dead-lettered". */
-  state?: JobStatus["state"] | JobStatus["phase"] | "unfinished" | "retrying" | "succeeded" | "failed";
+  /** A phase also selects the retrying jobs that are in it, and "retrying" those that are running again. */
+  state?: JobStatus["state"] | HttpState | "unfinished";
   type?: string;
   key?: string;
   /** Selects the jobs that were stored or have ended since this time, or in the last so many seconds. */

@@ -9,7 +9,7 @@ import { APP_OWNER, appId } from "./flow.js";
 import { DEFAULT_TYPE, type Failure } from "./job.js";
 import type { JobCounts } from "./listing.js";
 import type { Page } from "./map.js";
-import type { JobStatus } from "./status.js";
+import type { HttpState, JobStatus } from "./status.js";
 import { canonical } from "./turns.js";
 
 type Submission = Content & Pick<Request, "options"> & { id: string; type: string; headers: Headers };
@@ -19,7 +19,8 @@ type CloudEvent = Record<"source" | "id" | "type" | "datacontenttype" | "data_ba
 /** A job, whose runner keeps its status and result current. */
 export interface StoredJob extends Submission {
   /** The answer to a look-up. */
-  status: Pick<JobStatus, "id" | "state" | "phase" | "attempts" | "type" | "key" | "storedAt" | "endedAt"> & {
+  status: Pick<JobStatus, "id" | "phase" | "attempts" | "type" | "key" | "storedAt" | "endedAt"> & {
+    state: HttpState;
     sequence: number;
     reason?: string;
     history?: object[];
@@ -445,7 +446,7 @@ export class MemoryIntake {
       for (const job of [...this.#jobsOf([FINAL_STEP_PREFIX + name]), ...jobs]) this.#cancelWithBatches(job);
     }
     if (action === "close") batch.closed = true;
-    const count = (state: JobStatus["state"]): number => jobs.filter((job) => job.status.state === state).length;
+    const count = (state: HttpState): number => jobs.filter((job) => job.status.state === state).length;
     const counts = {
       stored: count("stored"),
       confirmed: count("confirmed"),

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { inWorker } from "./context.js";
-import { ConfigurationError, InvalidRequest } from "./errors.js";
+import { ConfigurationError, InvalidRequest, MAX_DELAY_SECONDS } from "./errors.js";
 import { type Flow, isGiven, type JobOptions, optionHeaders, type Submission, type SubmitOptions } from "./flow.js";
 import { FULL_ID } from "./replace.js";
 
@@ -50,7 +50,6 @@ const ACTION = "@action";
 const ACTION_LEVEL = 2;
 const DEFAULT_TABLE = "workpulling_outbox.jobs";
 const MAX_KEY_BYTES = 256;
-const MAX_AHEAD_SECONDS = 3650 * 86400;
 const FAULT_OF_SQLSTATE = new Map<unknown, string>([
   ["22P02", "has never been read by a JobSource of this flow"],
   ["3F000", "does not exist"],
@@ -200,7 +199,7 @@ export function checkSchedule({ priority, delay, notBefore, expires }: JobOption
   const began = Date.now();
   const ahead = (time: number | Date): number => (typeof time === "object" ? (time.getTime() - began) / 1000 : time);
   const start = delay ?? notBefore;
-  if (![start, expires].filter(isGiven).every((time) => ahead(time) <= MAX_AHEAD_SECONDS)) {
+  if (![start, expires].filter(isGiven).every((time) => ahead(time) <= MAX_DELAY_SECONDS)) {
     throw new InvalidRequest("delay, notBefore and expires must be seconds or a Date, at most 3650 days ahead");
   }
   if (!isGiven(expires)) return;

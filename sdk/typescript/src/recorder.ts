@@ -28,7 +28,6 @@ import type { HttpWorker } from "./worker.js";
 /** What every App and worker has, although its public type hides it. */
 export type Runner = Pick<HttpWorker, "prepare" | "answer" | "announcer">;
 
-const MAX_CHECKPOINT_BYTES = 64 << 10;
 const MAX_CHAIN = 1000;
 const DELIVERED_HEADERS = [
   "traceparent",
@@ -40,7 +39,7 @@ const DELIVERED_HEADERS = [
 
 // A captured job is not retried by itself, so one failure makes it a dead letter.
 const STATES = {
-  confirmed: "confirmed",
+  succeeded: "confirmed",
   cancelled: "cancelled",
   delayed: "stored",
   failed: "dead-lettered",
@@ -133,7 +132,7 @@ export class RecordedAttempt extends Attempt {
     const { status, error } = answer;
     const failure = this.cancelled ? "cancelled" : status === 422 ? "rejected" : status === 503 ? "delayed" : "failed";
     const result = error ? undefined : decodeResult(answer);
-    const state = status >= 300 ? failure : "confirmed";
+    const state = status >= 300 ? failure : "succeeded";
     const { checkpoint, reports: progress, submitted } = this;
     const outcome: CapturedOutcome = { state, result, error, checkpoint, progress, submitted };
     if (this.replacesWorker) outcome.replaceWorker = true;
@@ -146,7 +145,7 @@ export class RecordedAttempt extends Attempt {
       const { percent, message } = JSON.parse(body) as Progress;
       this.reports.push({ percent, message });
     }
-    return Promise.resolve(Buffer.byteLength(body) <= MAX_CHECKPOINT_BYTES ? Buffer.alloc(0) : undefined);
+    return Promise.resolve(Buffer.alloc(0));
   }
 }
 
@@ -303,7 +302,7 @@ class RecordedJob implements CapturedJob {
       endedAt: state === "stored" ? undefined : new Date(),
       attempts: status.attempts + (failure ? 1 : 0),
       reason: failure && summaryOf(failure),
-      history: [...(status.history ?? []), { outcome: outcome.state }],
+      history: [...(status.history ?? []), { outcome: state === "confirmed" ? state : outcome.state }],
       progress: outcome.progress.at(-1),
     };
     const { onFailure } = declarationIn(worker, type);

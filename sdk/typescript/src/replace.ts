@@ -65,5 +65,5 @@ async function replaceByFullId(
     throw new IdReused(message, { problem: "id-reused", jobId: id });
   }
   // Either a try whose answer was lost has replaced the job, or a concurrent call has, which counts as the later one.
-  return { id, state: current.state, new: true };
+  return { id, state: String(current.details.state), new: true };
 }

@@ -1,10 +1,16 @@
 // The status of a job, as a look-up or a list gives it.
 
+type Phase = "scheduled" | "blocked" | "runnable" | "running";
+export type HttpState = "stored" | "confirmed" | "cancelled" | "dead-lettered" | "dropped";
+
 /** A job as its flow sees it. */
 export interface JobStatus {
   id: string;
-  state: "stored" | "confirmed" | "cancelled" | "dead-lettered" | "dropped";
-  phase: "scheduled" | "blocked" | "runnable" | "running" | undefined;
+  /** The word that also selects the job in a filter. */
+  state: Phase | "retrying" | "succeeded" | "failed" | "cancelled" | "dropped";
+  /** The job has succeeded or failed, or was cancelled or dropped. */
+  finished: boolean;
+  phase: Phase | undefined;
   /** The attempts that have failed. */
   attempts: number;
   reason: string | undefined;
@@ -22,10 +28,8 @@ export interface JobStatus {
   details: Record<string, unknown>;
 }
 
-interface JobJson extends Pick<
-  JobStatus,
-  "id" | "state" | "phase" | "attempts" | "reason" | "type" | "key" | "worker"
-> {
+interface JobJson extends Pick<JobStatus, "id" | "phase" | "attempts" | "reason" | "type" | "key" | "worker"> {
+  state: HttpState;
   progress?: { percent?: number; message?: string };
   lastFailure?: { reason?: string };
   storedAt?: string;
@@ -36,11 +40,20 @@ interface JobJson extends Pick<
 
 const dateOf = (text?: string): Date | undefined => (text ? new Date(text) : undefined);
 
+function stateOf({ state, phase = "runnable", attempts, lastFailure }: JobJson): JobStatus["state"] {
+  if (state === "confirmed") return "succeeded";
+  if (state === "dead-lettered") return "failed";
+  if (state !== "stored") return state;
+  const hasFailed = attempts > 0 || lastFailure?.reason !== undefined;
+  return hasFailed && phase !== "running" ? "retrying" : phase;
+}
+
 export function statusOf(answer: unknown): JobStatus {
   const job = answer as JobJson;
   return {
     id: job.id,
-    state: job.state,
+    state: stateOf(job),
+    finished: job.state !== "stored",
     phase: job.phase,
     attempts: job.attempts,
     reason: job.reason ?? job.lastFailure?.reason,

@@ -11,7 +11,7 @@ export interface Progress {
 
 /** How a job ended. */
 export interface Outcome {
-  state: "confirmed" | "failed" | "rejected" | "delayed" | "cancelled";
+  state: "succeeded" | "failed" | "rejected" | "delayed" | "cancelled";
   /** What a client would receive. */
   result: unknown;
   /** What the handler threw, or the ResultUnavailable of a confirmed job whose result is omitted. */

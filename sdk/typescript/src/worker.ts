@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import { types } from "node:util";
 import { type Content, decodePayload, type DecodingOptions, encode, plain, TEXT_TYPE } from "./codec.js";
 import { keepOutput, type Scope, tagConsole, withScope } from "./context.js";
-import { asError, isDelay, isError, PublicDelay, responseStatusOf, ResultUnavailable } from "./errors.js";
+import { asError, decisionIn, isDelay, isError, PublicDelay, responseStatusOf, ResultUnavailable } from "./errors.js";
 import { reportOf, summaryOf } from "./failure.js";
 import { Attempt, type Job, optional } from "./job.js";
 import { withLibraryScopes } from "./libraries.js";
@@ -260,18 +260,18 @@ function failureOf(error: Error, job: Attempt): Answer {
 }
 
 function describeFailure(error: Error, job: Attempt): Answer {
-  const status = responseStatusOf(error);
-  if (status !== 500) {
-    const reason = error instanceof PublicDelay && { "workpulling-reason": error.message };
-    const headers = isDelay(error) ? { "retry-after": error.seconds, ...reason } : undefined;
-    return { ...textAnswer(status, summaryOf(error)), headers, error };
+  const decision = decisionIn(error);
+  if (decision) {
+    const reason = decision instanceof PublicDelay && { "workpulling-reason": decision.message };
+    const headers = isDelay(decision) ? { "retry-after": decision.seconds, ...reason } : undefined;
+    return { ...textAnswer(responseStatusOf(decision), summaryOf(decision)), headers, error };
   }
   if (!job.cancelled) {
     const print = (): void => console.error("workpulling: job %j failed in attempt %d:", job.id, job.attempt, error);
     if (job.log) job.log.report(print);
     else print();
   }
-  return { ...textAnswer(status, reportOf(error)), error };
+  return { ...textAnswer(500, reportOf(error)), error };
 }
 
 function hasToken(request: IncomingMessage, token: Buffer): boolean {

@@ -71,7 +71,7 @@ test("a result is what its type says, or is omitted", async () => {
   assert.equal((await outcomeOf(new Uint8Array())).result, undefined);
   for (const value of [new Circle(1), new Error("a"), /a/, new Date(NaN)]) {
     const { state, error } = await outcomeOf({ value });
-    assert.equal(state, "confirmed");
+    assert.equal(state, "succeeded");
     assert.match(String(error), new RegExp(`ResultUnavailable: .*${value.constructor.name} at result.value`));
   }
 });

@@ -200,8 +200,8 @@ test("a member that the last call has not repeated holds the captured step", asy
 
 test("a further page is stored, or rejects its job", async () => {
   for (const [step, named, state, members] of [
-    [false, false, "confirmed", [2, 3]],
-    [true, true, "confirmed", [2, 3]],
+    [false, false, "succeeded", [2, 3]],
+    [true, true, "succeeded", [2, 3]],
     [true, false, "rejected", [2]],
   ] as const) {
     const { app, square, total } = album();
@@ -346,8 +346,8 @@ for (const [name, wait] of Object.entries(waits)) {
   test(`${name} rejects a job of the same flow, unless the option allows it`, async () => {
     for (const [flow, allowWaitInJob, state] of [
       ["shop", false, "rejected"],
-      ["shop", true, "confirmed"],
-      ["other", false, "confirmed"],
+      ["shop", true, "succeeded"],
+      ["other", false, "succeeded"],
     ] as const) {
       const app = new App("shop", { allowWaitInJob });
       const child = app.task("child", (number: number) => number);
@@ -449,7 +449,7 @@ for (const capabilities of [["fan-out"], ["fan-out", "parent"]]) {
     const { url, requests } = await intake(t, [known, receipts(201), [201, {}, '{"id": "|then|web|b"}']]);
     const { app, square, total } = album(url);
     const parent = app.task("parent", () => square.batch([1], { then: total.prepare("x") }).then(nameOf));
-    assert.equal((await runJob(parent, undefined, { id: "a|b" })).state, "confirmed");
+    assert.equal((await runJob(parent, undefined, { id: "a|b" })).state, "succeeded");
     const named = capabilities.includes("parent") ? "a%7Cb" : undefined;
     assert.deepEqual(
       requests.map((request) => request["workpulling-parent"]),

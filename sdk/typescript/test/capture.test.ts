@@ -70,7 +70,7 @@ for (const eager of [false, true]) {
 
     using lenient = capture(app, { eager, throwErrors: false });
     await parent.submit(-1).then(() => lenient.run());
-    assert.equal(lenient.submitted.map((job) => job.outcome?.state).join(), "confirmed,rejected");
+    assert.equal(lenient.submitted.map((job) => job.outcome?.state).join(), "succeeded,rejected");
   });
 }
 
@@ -89,7 +89,7 @@ test("each wait or run is one attempt, with the last checkpoint", async () => {
   await assert.rejects(handle.wait(), { name: "NotFinished" });
   await assert.rejects(handle.result(), { name: "NotFinished" });
   await assert.rejects(handle.result(), { name: "JobFailed", message: /bruised/ });
-  assert.equal((await jobs.submitted[0]?.run())?.state, "confirmed");
+  assert.equal((await jobs.submitted[0]?.run())?.state, "succeeded");
   assert.deepEqual(await handle.result(), [2, 5]);
   await assert.rejects((await app.task("big", () => 1n).submit()).result(), { name: "ResultUnavailable" });
 });

@@ -68,3 +68,19 @@ test("a filter that would select other jobs throws", async (t) => {
   }
   assert.equal(requests.length, 0);
 });
+
+test("a job has one word for its state", async (t) => {
+  for (const [job, ...want] of [
+    [{ state: "stored", phase: "scheduled" }, "scheduled", false],
+    [{ state: "stored", phase: "scheduled", attempts: 1 }, "retrying", false],
+    [{ state: "stored", phase: "runnable", lastFailure: { reason: "in an outage" } }, "retrying", false],
+    [{ state: "stored", phase: "running", attempts: 1 }, "running", false],
+    [{ state: "confirmed", attempts: 1 }, "succeeded", true],
+    [{ state: "dead-lettered", attempts: 1 }, "failed", true],
+    [{ state: "dropped" }, "dropped", true],
+  ] as const) {
+    const { url } = await intake(t, [[200, {}, JSON.stringify({ id: "a", attempts: 0, ...job })]]);
+    const { state, finished } = await new Client("f", { url }).job("a").status();
+    assert.deepEqual([state, finished], want);
+  }
+});

@@ -119,7 +119,7 @@ test("a job uses a default function, but no connection that it shares", async (t
   const [own, shared] = [recordingTransaction(), recordingTransaction()];
   const children = [() => own, shared].map((transaction) => taskOf(new App("shop", { url, transaction })));
   const parent = new App("shop").task("parent", () => Promise.all(children.map((child) => child.submit(1))));
-  assert.equal((await runJob(parent, undefined)).state, "confirmed");
+  assert.equal((await runJob(parent, undefined)).state, "succeeded");
   assert.deepEqual([own.queries.length, shared.queries.length, requests.length], [1, 0, 1]);
 });
 
@@ -230,7 +230,7 @@ test("a handle waits for its row and through an outage", async (t) => {
   const { url } = await intake(t, [...answers, [200, {}, "done"], ...answers, [200, {}, '{"state": "confirmed"}']]);
   const job = await taskOf(new App("shop", { url, retryFor: 0 })).submit(1, { transaction: recordingTransaction() });
   assert.equal(String(await job.result()), "done");
-  assert.equal((await job.wait()).state, "confirmed");
+  assert.equal((await job.wait()).state, "succeeded");
 });
 
 test("a handle says why its job may be unknown, and other handles do not wait", async (t) => {

@@ -39,7 +39,7 @@ test("a value that submit writes is never rejected", async () => {
   ];
   for (const [schema, values] of cases) {
     for (const account of values) {
-      assert.equal((await runJob(taskOf(schema).task, { account } as { account: string })).state, "confirmed");
+      assert.equal((await runJob(taskOf(schema).task, { account } as { account: string })).state, "succeeded");
     }
   }
 });

@@ -87,9 +87,9 @@ test("a job that has run before goes on", async (t) => {
   });
   using jobs = capture(app);
   await parent.submit();
-  for (const state of ["delayed", "confirmed"]) assert.equal((await jobs.submitted[0]?.run())?.state, state);
+  for (const state of ["delayed", "succeeded"]) assert.equal((await jobs.submitted[0]?.run())?.state, state);
   assert.equal((await runJob(parent, undefined)).error?.name, "IdReused");
-  assert.equal((await runJob(parent, undefined, { attempt: 2 })).state, "confirmed");
+  assert.equal((await runJob(parent, undefined, { attempt: 2 })).state, "succeeded");
 });
 
 test("a map that repeats dead jobs warns once", async (t) => {

@@ -241,7 +241,7 @@ test("a retry withdraws the captured failure job", async (t) => {
   const { app, marked, load } = failingApp(t, new Error());
   using jobs = capture(app);
   await load.submit(7);
-  for (const state of ["failed", "confirmed"]) assert.equal((await jobs.submitted[0]?.run())?.state, state);
+  for (const state of ["failed", "succeeded"]) assert.equal((await jobs.submitted[0]?.run())?.state, state);
   assert.deepEqual([await jobs.run(), marked], [[], []]);
 });
 
@@ -330,7 +330,7 @@ for (const [limits, unique, want] of [
     }
     assert.deepEqual(started, want);
     gate.resolve(undefined);
-    for (const run of runs) assert.equal((await run)?.state, "confirmed");
+    for (const run of runs) assert.equal((await run)?.state, "succeeded");
   });
 }
 

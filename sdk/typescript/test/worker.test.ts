@@ -32,7 +32,17 @@ test("what a handler throws is the outcome", async (t) => {
     [new Reject("no address"), 422, "Reject: no address", null],
     [new otherCopy.Delay(7), 503, "Delay: 7 s", "7"],
     [new Delay(NaN), 503, "Delay: 1 s", "1"],
-    [new Delay(Infinity, "busy"), 503, "Delay: busy", "3600"],
+    [new Delay(3650 * 86400, "busy"), 503, "Delay: busy", "315360000"],
+    [new Error("wrapped", { cause: new Reject("gone") }), 422, "Reject: gone", null],
+    [new AggregateError([new Delay(5), new Error("", { cause: new Delay(9) })]), 503, "Delay: 9 s", "9"],
+    [new AggregateError([new Delay(5), new Reject("gone")]), 422, "Reject: gone", null],
+    [
+      new AggregateError([new Reject("gone"), new Error("price")], "both"),
+      500,
+      "AggregateError: both: gone; price",
+      null,
+    ],
+    [new AggregateError([], "none"), 500, "AggregateError: none", null],
   ]) {
     thrown = error;
     const response = await fetch(url, { method: "POST", headers: job });
@@ -43,6 +53,22 @@ test("what a handler throws is the outcome", async (t) => {
   }
   assert.equal((await fetch(url, { method: "POST", headers: { ...job, forwarded: "for=10.0.0.1" } })).status, 403);
   assert.equal((await fetch(url, { method: "POST" })).status, 400);
+});
+
+test("a delay beyond that of a submission is refused", () => {
+  for (const seconds of [3650 * 86400 + 1, Infinity]) assert.throws(() => new Delay(seconds), /at most 3650 days/);
+});
+
+test("a checkpoint is saved, or rejects its job", async () => {
+  const save = worker((bytes: number, job) => job.saveCheckpoint("x".repeat(bytes - '""'.length)));
+  const outcomes = [await runJob(save, 1 << 20), await runJob(save, (1 << 20) + 1)];
+  assert.deepEqual(
+    outcomes.map(({ state, checkpoint }) => [state, checkpoint !== undefined]),
+    [
+      ["succeeded", true],
+      ["rejected", false],
+    ],
+  );
 });
 
 test("a worker with a token takes jobs only with it, and no handler sees it", async (t) => {
@@ -156,7 +182,7 @@ test("a result that cannot be written is omitted, and names no content", async (
       [204, `JSON cannot hold the ${fault}`.slice(0, 200)],
     );
     const { state, error } = await runJob(returning, 1);
-    assert.deepEqual([state, error?.name], ["confirmed", "ResultUnavailable"]);
+    assert.deepEqual([state, error?.name], ["succeeded", "ResultUnavailable"]);
   }
 });
 
@@ -195,10 +221,10 @@ test("a failure's answer has the top of each stack, within what the flow stores"
 test("a hook runs around each job, and cannot lose its outcome", async () => {
   const handler = (number: number) => Number(1n / BigInt(number));
   const cases: [WorkerOptions["around"], string][] = [
-    [(_, next) => next().then(() => undefined), "failed,confirmed 1"],
-    [(_, next) => void next(), "failed,confirmed 1"],
-    [(_, next) => next().catch(() => "swallowed"), "failed,confirmed 1"],
-    [(_, next) => next().catch(() => Promise.reject(new Reject())), "rejected,confirmed 1"],
+    [(_, next) => next().then(() => undefined), "failed,succeeded 1"],
+    [(_, next) => void next(), "failed,succeeded 1"],
+    [(_, next) => next().catch(() => "swallowed"), "failed,succeeded 1"],
+    [(_, next) => next().catch(() => Promise.reject(new Reject())), "rejected,succeeded 1"],
     [() => undefined, "failed,failed"],
   ];
   for (const [around, want] of cases) {
@@ -304,7 +330,7 @@ test("runJob records reports, even those that are not awaited", async () => {
   });
   const progress = [75, 100].map((percent, index) => ({ percent, message: `frame ${index + 2}` }));
   const outcome = await runJob(render, { frames: 4 }, { checkpoint: 2, attempt: 7 });
-  assert.deepEqual(outcome, { state: "confirmed", result: 7, error: undefined, checkpoint: 4, progress });
+  assert.deepEqual(outcome, { state: "succeeded", result: 7, error: undefined, checkpoint: 4, progress });
   assert.equal((await runJob(render, { frames: 1 }, { draining: true })).state, "delayed");
   assert.equal((await runJob(render, { frames: 1 }, { cancelled: true })).state, "cancelled");
 });
@@ -312,9 +338,9 @@ test("runJob records reports, even those that are not awaited", async () => {
 test("each job of a call has an outcome", async () => {
   const inverse = (number: number) => Number(1n / BigInt(number));
   const cases: [(numbers: number[]) => unknown[], string][] = [
-    [(numbers) => numbers.map((number) => (number ? new Delay() : 1)), "confirmed,delayed,delayed"],
-    [(numbers) => numbers.map(inverse), "failed,confirmed,confirmed"],
-    [(numbers) => numbers.map((number) => Promise.resolve(number).then(inverse)), "failed,confirmed,confirmed"],
+    [(numbers) => numbers.map((number) => (number ? new Delay() : 1)), "succeeded,delayed,delayed"],
+    [(numbers) => numbers.map(inverse), "failed,succeeded,succeeded"],
+    [(numbers) => numbers.map((number) => Promise.resolve(number).then(inverse)), "failed,succeeded,succeeded"],
     [() => [], "failed,failed,failed"],
   ];
   for (const [handler, want] of cases) {

@@ -171,7 +171,7 @@ func (s Session) awaitGate(gate string) {
 func (s Session) countStored(flow string, work func()) int {
 	sequence := func() int {
 		status := s.call(flow, "wait", s.submit(flow, "marker"))
-		s.Expect(status).To(has(object{"state": "confirmed"}))
+		s.Expect(status).To(has(object{"state": "succeeded"}))
 		return int(status.(object)["details"].(object)["sequence"].(float64))
 	}
 	before := sequence()

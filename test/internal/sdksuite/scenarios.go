@@ -51,11 +51,11 @@ var Scenarios = []Scenario{
 	{Name: "an exception fails each attempt with its message", Run: func(s Session) {
 		id := s.submit("main", object{"do": "fail", "message": "no café"})
 		s.Expect(s.call("main", "result", id)).To(isError("JobFailed", "no café"))
-		s.Expect(s.call("main", "status", id)).To(has(object{"state": "dead-lettered", "attempts": 3, "reason": ContainSubstring("no café")}))
+		s.Expect(s.call("main", "status", id)).To(has(object{"state": "failed", "attempts": 3, "reason": ContainSubstring("no café")}))
 	}},
 	{Name: "a rejected job is not retried", Run: func(s Session) {
 		id := s.submit("main", object{"do": "reject", "message": "no address"})
-		s.Expect(s.call("main", "wait", id)).To(has(object{"state": "dead-lettered", "attempts": 1}))
+		s.Expect(s.call("main", "wait", id)).To(has(object{"state": "failed", "attempts": 1}))
 		s.Expect(s.call("main", "result", id)).To(isError("JobFailed", "no address"))
 	}},
 	{Name: "a delay uses no attempt", Run: func(s Session) {
@@ -79,9 +79,9 @@ var Scenarios = []Scenario{
 	}},
 	{Name: "retry runs a dead letter again, but no other finished job", Run: func(s Session) {
 		dead := s.submit("main", object{"do": "reject", "message": "no address"})
-		s.Expect(s.call("main", "wait", dead)).To(has(object{"state": "dead-lettered"}))
+		s.Expect(s.call("main", "wait", dead)).To(has(object{"state": "failed"}))
 		s.Expect(s.call("main", "retry", dead)).To(BeTrue())
-		s.Expect(s.call("main", "wait", dead)).To(has(object{"state": "dead-lettered", "details": has(object{"history": HaveLen(2)})}))
+		s.Expect(s.call("main", "wait", dead)).To(has(object{"state": "failed", "details": has(object{"history": HaveLen(2)})}))
 
 		waiting := s.submit("main", "later", object{"delay": 3600})
 		s.Expect(s.call("main", "retry", waiting)).To(BeTrue())
@@ -96,7 +96,7 @@ var Scenarios = []Scenario{
 		other := s.submit("main", rejected)
 		expectTries := func(tries int, ids ...string) {
 			for _, id := range ids {
-				s.Expect(s.call("main", "wait", id)).To(has(object{"state": "dead-lettered", "details": has(object{"history": HaveLen(tries)})}))
+				s.Expect(s.call("main", "wait", id)).To(has(object{"state": "failed", "details": has(object{"history": HaveLen(tries)})}))
 			}
 		}
 		expectTries(1, matching[0], matching[1], other)

@@ -18,7 +18,7 @@ func (s Session) Tasks() {
 
 	// The pool has one slot, so the next job starts only if the timeout has ended this handler.
 	slow := s.submit(flow, noArguments, object{"type": "slow"})
-	s.Expect(s.call(flow, "wait", slow)).To(has(object{"state": "dead-lettered", "attempts": 1, "reason": ContainSubstring("time")}))
+	s.Expect(s.call(flow, "wait", slow)).To(has(object{"state": "failed", "attempts": 1, "reason": ContainSubstring("time")}))
 
 	postponed := s.submit(flow, noArguments, object{"type": "postponed", "key": "k"})
 	nextTry := func(text string) (time.Time, error) { return time.Parse(time.RFC3339, text) }
@@ -32,7 +32,7 @@ func (s Session) Tasks() {
 	s.Expect(s.call(flow, "counts", "", object{"type": "postponed"})).To(has(object{"scheduled": 1, "deadLetters": 0}))
 	s.Expect(s.call(flow, "jobs", "", object{"since": 3600})).To(HaveLen(4))
 	s.Expect(s.call(flow, "jobs", "", object{"key": "k"})).To(ConsistOf(has(object{"id": postponed, "type": "postponed"})))
-	s.Expect(s.call(flow, "jobs", "", object{"state": "dead-lettered"})).To(ConsistOf(has(object{"id": slow, "type": "slow"})))
+	s.Expect(s.call(flow, "jobs", "", object{"state": "failed"})).To(ConsistOf(has(object{"id": slow, "type": "slow"})))
 	s.Expect(s.call(flow, "jobs", "", object{"type": "limited"})).
-		To(ConsistOf(has(object{"state": "confirmed", "worker": Not(BeEmpty()), "duration": BeNumerically(">", 0)})))
+		To(ConsistOf(has(object{"state": "succeeded", "worker": Not(BeEmpty()), "duration": BeNumerically(">", 0)})))
 }

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from . import _codec
-from ._errors import Delay, PublicDelay, Reject
+from ._errors import Delay, PublicDelay, Reject, decision_in, first_failure_in
 from ._job import WORKER_TOKEN, Job, log
 
 Dump = Callable[[object], object]
@@ -71,16 +71,17 @@ def answer_of(job: Job, value: object, dump: Dump | None) -> Answer:
                 )
 
     # The message goes into the body, not Workpulling-Reason, so that the producer does not log payloads.
-    message = summary(value).encode(errors="backslashreplace")
-    if isinstance(value, Reject):
+    inner = decision_in(value) or first_failure_in(value)
+    message = summary(inner).encode(errors="backslashreplace")
+    if isinstance(inner, Reject):
         return Answer(422, message, error=value)
-    if isinstance(value, Delay):
-        public = ((b"workpulling-reason", value.reason.encode()),) if isinstance(value, PublicDelay) else ()
-        return Answer(503, message, error=value, headers=((b"retry-after", b"%d" % value.seconds), *public))
+    if isinstance(inner, Delay):
+        public = ((b"workpulling-reason", inner.reason.encode()),) if isinstance(inner, PublicDelay) else ()
+        return Answer(503, message, error=value, headers=((b"retry-after", b"%d" % inner.seconds), *public))
     if not job._cancelled:
         with job._log.reporting():
             log.error("job %r failed in attempt %d", job.id, job.attempt, exc_info=value)
-        message = _with_traceback(message, value)
+        message = _with_traceback(message, inner)
     if isinstance(value, SystemExit) and not job._replaces_worker:
         log.warning("sys.exit has ended only the job %r; to get a fresh worker, call job.replace_worker()", job.id)
     return Answer(500, message, error=value)

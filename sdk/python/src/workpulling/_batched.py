@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ._answer import summary
-from ._errors import Cancelled, Delay
+from ._errors import Cancelled, Delay, decision_in
 from ._hooks import caller_of
 from ._job import Job, log, running
 from ._scopes import REPORTING, enter
@@ -101,7 +101,7 @@ class _Collector:
         (returned,) = await asyncio.gather(called, return_exceptions=True)
         jobs.clear()  # without a cycle, the jobs are freed at once
         outcomes = _outcomes(returned, len(group))
-        if isinstance(outcomes, Delay):
+        if isinstance(outcomes, BaseException) and isinstance(decision_in(outcomes), Delay):
             outcomes = [outcomes] * len(group)
         if isinstance(outcomes, list):
             for entry, outcome in zip(group, outcomes, strict=True):

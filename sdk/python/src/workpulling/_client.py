@@ -212,7 +212,7 @@ class _Handle:
         if self._row:
             self._row.check_wait()
         status = yield from self._flow.wait(self.id, timeout, self._from_outbox)
-        if self._row and status.state == "confirmed":
+        if self._row and status.state == "succeeded":
             yield from self._row.check_success(self._flow)
         return status
 

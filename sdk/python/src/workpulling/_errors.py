@@ -3,18 +3,22 @@
 import math
 import re
 
+MAX_DELAY_DAYS = 3650
+
 
 class Reject(Exception):
     """Raise it for a job that can never succeed. The job becomes a dead letter at once."""
 
 
 class Delay(Exception):
-    """Raise it to run the job again later, without using an attempt."""
+    """Raise it to run the job again later, without using an attempt. More than 3650 days raise ValueError."""
 
     def __init__(self, seconds: float = 1, reason: str = "") -> None:
         super().__init__(seconds, reason)
+        if seconds > MAX_DELAY_DAYS * 86400:
+            raise ValueError(f"a Delay is at most {MAX_DELAY_DAYS} days, and not {seconds:g} seconds")
         # Any other value would make Retry-After invalid, and the delay a failure.
-        self.seconds = math.ceil(min(max(1, seconds), 3600))
+        self.seconds = math.ceil(max(1, seconds))
         self.reason = reason
 
     def __str__(self) -> str:
@@ -27,6 +31,31 @@ class PublicDelay(Delay):
 
 class UnknownTask(PublicDelay):
     """The worker lacks the job's task."""
+
+
+def decision_in(error: BaseException, outer: tuple[BaseException, ...] = ()) -> Reject | Delay | None:
+    """Returns the Reject or Delay that an error is or has as its cause. A group needs one in every leaf.
+
+    Of several, a Reject takes precedence, and then the longest Delay.
+    """
+    if isinstance(error, Reject | Delay):
+        return error
+    if any(error is seen for seen in outer):  # causes can form a cycle
+        return None
+    if not isinstance(error, BaseExceptionGroup):
+        return None if error.__cause__ is None else decision_in(error.__cause__, (*outer, error))
+    found = (decision_in(inner, (*outer, error)) for inner in error.exceptions)
+    decisions = [decision for decision in found if decision is not None]
+    if len(decisions) < len(error.exceptions):
+        return None
+    return max(decisions, key=lambda decision: decision.seconds if isinstance(decision, Delay) else math.inf)
+
+
+def first_failure_in(error: BaseException) -> BaseException:
+    """Returns the first leaf of a group that is no decision, because all groups have much the same message."""
+    if not isinstance(error, BaseExceptionGroup):
+        return error
+    return first_failure_in(next(inner for inner in error.exceptions if decision_in(inner) is None))
 
 
 class Cancelled(BaseException):

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from ._codec import JSON, decode_result, to_json
-from ._errors import Cancelled
+from ._errors import Cancelled, Reject
 from ._job_log import JobLog
 from ._sidecar import ask_sidecar
 from ._values import encode_checkpoint
@@ -25,6 +25,8 @@ DEFAULT_TYPE = "dev.workpulling.job"
 WORKER_TOKEN = "workpulling-worker-token"
 _REPORT_INTERVAL = 0.5
 _GONE = 410
+_TOO_LARGE = 413
+_MAX_CHECKPOINT_BYTES = 1 << 20
 # The sidecar waits this long once in an outage, and then answers at once.
 _SAVE_ROUTE = "checkpoint?wait=2s"
 
@@ -104,6 +106,7 @@ class Job:
         """Reports progress, and makes the timeout at least extend_timeout seconds from now. Raises Cancelled.
 
         About two reports a second are sent, from another thread, so they also work while the handler computes.
+        The worker cuts a message above 256 bytes, and logs that.
         """
         with self._report_lock:
             if percent is not None and not math.isnan(percent):
@@ -127,12 +130,17 @@ class Job:
         """Stores a JSON value for the next attempt, and returns whether it is durable. Raises Cancelled.
 
         It raises TypeError for a value that would lose data or get other keys, such as a dict with int keys.
+        It raises Reject for more than 1 MiB, because each retry would repeat the work since the last value that fits.
 
         While the queue is away it returns False without waiting, and the worker stores the newest value later.
 
         Only the first call of an outage waits, for about 2 s.
         """
         body = encode_checkpoint(value)
+        if len(body) > _MAX_CHECKPOINT_BYTES:
+            raise Reject(
+                f"a checkpoint has at most 1 MiB, and not {len(body)} bytes; keep large data in your own store"
+            )
         notice = self._send("PUT", _SAVE_ROUTE, body)  # empty if the checkpoint is durable
         if notice is not None:
             self.checkpoint = json.loads(body)
@@ -231,6 +239,8 @@ class Job:
                 self._cancel()
                 return None
             failure = response.content.decode(errors="replace").strip()
+            if response.status_code == _TOO_LARGE:  # a sidecar or producer of 0.8 takes less
+                raise Reject(failure)
         if not self._ended:
             outer = running.set(self)  # a report's own thread belongs to no job
             log.warning("job %r: %s /%s failed: %s", self.id, method, route.partition("?")[0], failure)

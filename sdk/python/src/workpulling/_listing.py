@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 from ._connection import Steps
 from ._errors import AccessDenied, Unavailable
 from ._http import Request, Response
-from ._operations import PAGE_JOBS, Flow, JobStatus, Phase, State, checked_text
+from ._operations import PAGE_JOBS, Flow, HttpState, JobStatus, State, checked_text
 
 # A larger number is a Unix time, which as an age would select every job.
 _MAX_AGE_SECONDS = 1_000_000_000
@@ -36,7 +36,7 @@ class RetryFilter(TypedDict, total=False):
 class JobFilter(RetryFilter, total=False):
     """Selects jobs like RetryFilter, and by any state or phase."""
 
-    state: State | Phase | Literal["unfinished", "retrying", "succeeded", "failed"] | None
+    state: State | HttpState | Literal["unfinished"] | None
 
 
 RetryState = Literal["retrying", "failed", "dead-lettered"]

@@ -53,8 +53,12 @@ _WAIT_IN_JOB = (
     "use task.batch(items, then=other.prepare(...)), or give the App or Client allow_wait_in_job=True"
 )
 
-State = Literal["stored", "confirmed", "cancelled", "dead-lettered", "dropped"]
 Phase = Literal["scheduled", "blocked", "runnable", "running"]
+State = Phase | Literal["retrying", "succeeded", "failed", "cancelled", "dropped"]
+"""The word that also selects a job in a filter."""
+HttpState = Literal["stored", "confirmed", "cancelled", "dead-lettered", "dropped"]
+
+_FINAL_STATES: dict[str, State] = {"confirmed": "succeeded", "dead-lettered": "failed"}
 
 
 def job_path(id: str) -> str:
@@ -78,6 +82,15 @@ def checked_text(name: str, text: str) -> str:
 
 def _time_of(text: str | None) -> datetime.datetime | None:
     return datetime.datetime.fromisoformat(text) if text else None
+
+
+def _state_of(job: Mapping[str, Any]) -> State:
+    state: State = _FINAL_STATES.get(job["state"], job["state"])
+    if job["state"] != "stored":
+        return state
+    phase: Phase = job.get("phase") or "runnable"
+    has_failed = job["attempts"] > 0 or "reason" in job.get("lastFailure", {})
+    return "retrying" if has_failed and phase != "running" else phase
 
 
 class JobOptions(TypedDict, total=False):
@@ -137,13 +150,18 @@ class JobStatus:
     duration: float | None = None
     """The seconds that the last attempt of a finished job took."""
 
+    @property
+    def finished(self) -> bool:
+        """The job has succeeded or failed, or was cancelled or dropped."""
+        return bool(self.details["state"] != "stored")
+
     @classmethod
     def _of(cls, job: Mapping[str, Any]) -> "JobStatus":
         progress = job.get("progress", {})
         reason = job.get("reason") or job.get("lastFailure", {}).get("reason")
         return cls(
             job["id"],
-            job["state"],
+            _state_of(job),
             job.get("phase"),
             job["attempts"],
             reason,
@@ -357,7 +375,7 @@ class Flow:
         if timeout == 0 or not self._forbids_wait():
             return
         try:
-            has_ended = (yield from self.status(id)).state != "stored"
+            has_ended = (yield from self.status(id)).finished
         except NotFound:
             has_ended = not from_outbox
         if not has_ended:
@@ -366,11 +384,11 @@ class Flow:
     def wait(self, id: str, timeout: float | None, from_outbox: bool = False) -> Steps[JobStatus]:
         yield from self._check_wait_for(id, timeout, from_outbox)
         wait = _Wait(timeout, from_outbox)
-        while (status := JobStatus._of((yield from self._poll_until_known(id, "", wait)).json())).state == "stored":
+        while not (status := JobStatus._of((yield from self._poll_until_known(id, "", wait)).json())).finished:
             self._job_warnings.report(status.details)
             if _seconds_left(wait.deadline) <= 0:
                 raise NotFinished(
-                    f"the job {id} is {status.phase} after {timeout:g} s", problem="not-finished", job_id=id
+                    f"the job {id} is {status.state} after {timeout:g} s", problem="not-finished", job_id=id
                 )
         return status
 

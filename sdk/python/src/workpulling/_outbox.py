@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from ._connection import AsyncConnection, Connection, Steps
-from ._errors import ConfigurationError, IdReused, InvalidRequest, NotFound
+from ._errors import MAX_DELAY_DAYS, ConfigurationError, IdReused, InvalidRequest, NotFound
 from ._http import Request
 from ._job import is_in_handler, log
 from ._operations import Flow, checked_text
@@ -32,7 +32,7 @@ _ACTION = "@action"
 _ACTION_LEVEL = "2"
 """Is protocol.OutboxActionLevel."""
 _MAX_KEY_BYTES = 256
-_MAX_AHEAD = datetime.timedelta(days=3650)
+_MAX_AHEAD = datetime.timedelta(days=MAX_DELAY_DAYS)
 _FAULT_OF_SQLSTATE = {
     "22P02": "has never been read by a JobSource of this flow",
     "3F000": "does not exist",

@@ -18,7 +18,7 @@ from ._answer import Answer, summary
 from ._fan_out import FINAL_STEP_PREFIX
 from ._http import Request, Response
 from ._job import DEFAULT_TYPE
-from ._operations import Phase, State
+from ._operations import HttpState, Phase
 from ._submission import APP_OWNER, app_id
 
 _FAILURE_PREFIX = "||failure|"
@@ -37,7 +37,7 @@ class StoredJob:
     options: Mapping[str, object] = dataclasses.field(default_factory=dict)
     headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The headers of the submission."""
-    state: State = "stored"
+    state: HttpState = "stored"
     running: bool = False
     failures: int = 0
     answer: Answer | None = None

@@ -29,9 +29,8 @@ from ._worker import Worker, _Service
 
 __all__ = ["Capture", "CapturedJob", "Outcome", "Progress", "arun_job", "capture", "run_job"]
 
-_State = Literal["confirmed", "failed", "rejected", "delayed", "cancelled"]
-_STATES: dict[int, _State] = {200: "confirmed", 204: "confirmed", 422: "rejected", 503: "delayed", 500: "failed"}
-_MAX_CHECKPOINT_BYTES = 64 << 10
+_State = Literal["succeeded", "failed", "rejected", "delayed", "cancelled"]
+_STATES: dict[int, _State] = {200: "succeeded", 204: "succeeded", 422: "rejected", 503: "delayed", 500: "failed"}
 _MAX_CHAIN_JOBS = 1000
 _POLL_SECONDS = 0.01
 _DELIVERED_HEADERS = ("traceparent", "tracestate", "ce-workpullingfailed", "ce-workpullingreason")
@@ -106,7 +105,7 @@ class _RecordedJob(Job):
         if route == "progress":
             report = json.loads(body)
             self.reports.append(Progress(report.get("percent"), report.get("message")))
-        return b"" if len(body) <= _MAX_CHECKPOINT_BYTES else None
+        return b""
 
 
 class CapturedJob:
@@ -180,11 +179,11 @@ class CapturedJob:
         finally:
             self._stored.running = False
         state = _STATES[answer.status]
-        if state != "confirmed" and job.cancelled:
+        if state != "succeeded" and job.cancelled:
             state = "cancelled"
         self._record(state, answer)
         self._session.follow_up(self, state)
-        result = self._result(answer) if state == "confirmed" else None
+        result = self._result(answer) if state == "succeeded" else None
         self.outcome = Outcome(
             state, result, answer.error, job.checkpoint, job.reports, job._replaces_worker, self._submitted
         )
@@ -221,7 +220,9 @@ class CapturedJob:
                 self._stored.state = "dead-lettered"
             case "delayed":
                 self._stored.state = "stored"
-            case _:
+            case "succeeded":
+                self._stored.state = "confirmed"
+            case "cancelled":
                 self._stored.state = state
 
     def _result(self, answer: Answer) -> object:

@@ -138,11 +138,11 @@ def test_a_job_ends_as_its_task_does(start, pool):
     later, elsewhere = add.apply_async((1, 1), countdown=86400), add.apply_async((1, 1), queue="mail")
     assert celery.chord([add.s(1, 1) | add.s(1), shop.tasks["flaky"].s()])(add.s([0])).get(TIMEOUT) == [3, 1, 0]
     assert (shop.job(later).status().phase, shop.job(later).status().type) == ("scheduled", "add")
-    assert shop.job(add.apply_async((1, 1), expires=-1)).wait(TIMEOUT).state == "confirmed"
+    assert shop.job(add.apply_async((1, 1), expires=-1)).wait(TIMEOUT).state == "succeeded"
 
     chain = (shop.tasks["bill"].s() | add.s(1))()
     status = shop.job(chain.parent).wait(TIMEOUT)
-    assert (status.state, status.attempts, "FileNotFoundError" in status.reason) == ("dead-lettered", 1, True)
+    assert (status.state, status.attempts, "FileNotFoundError" in status.reason) == ("failed", 1, True)
     assert "in bill" in status.details["history"][0]["output"]["text"]
     kept = status.details["history"][0]["log"]["text"]
     for line in ("reading the price", "still reading"):
@@ -153,8 +153,8 @@ def test_a_job_ends_as_its_task_does(start, pool):
     eventually(lambda: shop.app.AsyncResult(chain.id).result == 8)
 
     assert "NotRegistered" in shop.job(shop.app.send_task("unknown")).wait(TIMEOUT).reason
-    assert shop.job(add.apply_async((1, 1), serializer="pickle")).wait(TIMEOUT).state == "dead-lettered"
-    assert (elsewhere.state, shop.job(elsewhere).status().state) == ("PENDING", "stored")
+    assert shop.job(add.apply_async((1, 1), serializer="pickle")).wait(TIMEOUT).state == "failed"
+    assert (elsewhere.state, shop.job(elsewhere).status().finished) == ("PENDING", False)
     for warning in ("the queue 'mail', so its tasks wait", "and the pool's is 3", "a node drain waits only"):
         assert shop.log().count(warning) == 1
 
@@ -183,8 +183,8 @@ def test_a_task_outlasts_the_timeout_and_a_stop_and_runs_again_after_a_kill(star
     assert (once.state, len(shop.starts("once"))) == ("FAILURE", 1)
     shop.release("once")
     shop.redrive()
-    assert (shop.job(once).wait(TIMEOUT).state, len(shop.starts("once"))) == ("confirmed", 2)
-    assert shop.job(shop.tasks["leave"].delay()).wait(TIMEOUT).state == "dead-lettered"
+    assert (shop.job(once).wait(TIMEOUT).state, len(shop.starts("once"))) == ("succeeded", 2)
+    assert shop.job(shop.tasks["leave"].delay()).wait(TIMEOUT).state == "failed"
 
 
 @long
@@ -210,7 +210,7 @@ def test_the_backend_learns_of_a_task_that_keeps_crashing_its_worker(start):
     for run in (1, 2, 3):
         eventually(lambda run=run: len(shop.starts("crash")) == run)
         shop.signal_worker(signal.SIGKILL)
-    assert (shop.job(result).wait(TIMEOUT).state, result.state) == ("dead-lettered", "FAILURE")
+    assert (shop.job(result).wait(TIMEOUT).state, result.state) == ("failed", "FAILURE")
 
 
 @long
@@ -245,7 +245,7 @@ def test_remote_control_and_events_use_a_redis_that_tasks_do_not_need(start, cap
     shop.start_redis("control", shop.port)
     eventually(shop.app.control.ping)
     running.revoke(terminate=True)
-    assert (shop.job(running).wait(TIMEOUT).state, len(shop.starts("running"))) == ("confirmed", 1)
+    assert (shop.job(running).wait(TIMEOUT).state, len(shop.starts("running"))) == ("succeeded", 1)
 
 
 @pytest.mark.parametrize("broker", ["workpulling://shop", "workpulling.celery:Transport+workpulling://shop"])

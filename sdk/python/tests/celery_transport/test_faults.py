@@ -115,7 +115,7 @@ def test_a_long_outage_of_the_backend_makes_dead_letters_of_started_tasks(start,
         with full(shop):
             job = shop.job(shop.tasks[name].apply_async([name], link_error=shop.tasks["note"].si(f"{name}-next")))
             eventually(lambda job=job: "NotStarted" in str(job.status().details))
-        assert (job.wait(TIMEOUT).state, runs(shop, [name])) == ("confirmed", {name: (1, 0)})
+        assert (job.wait(TIMEOUT).state, runs(shop, [name])) == ("succeeded", {name: (1, 0)})
 
 
 @pytest.mark.parametrize("command", ["zadd", "zrange", "del"])
@@ -124,7 +124,7 @@ def test_a_chord_outlasts_a_fault_at_each_of_its_steps(start, command):
     job = hold(shop, "chord")
     with refusing(shop, command):
         shop.release("chord")
-        eventually(lambda: WAITS in shop.log() or job.status().state != "stored")
+        eventually(lambda: WAITS in shop.log() or job.status().finished)
     assert (runs(shop)["chord"], dead_letters(shop)) == ((1, 1), [])
 
 

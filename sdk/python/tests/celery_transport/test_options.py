@@ -126,7 +126,7 @@ def test_a_worker_hides_secrets_outlasts_the_timeout_and_warns_of_shared_queues(
     with running(url, key, arguments) as (app, client, log):
         for seconds in (0, 4):
             job = client.job(f"celery|{app.send_task('hold_gil', [seconds], queue='a').id}").wait(TIMEOUT)
-            assert (job.state, job.attempts) == ("confirmed", 0)
+            assert (job.state, job.attempts) == ("succeeded", 0)
         inspect = app.control.inspect(timeout=5, limit=1)
         for command in (inspect.ping, inspect.stats, inspect.conf, inspect.report):
             reply = str(eventually(command))

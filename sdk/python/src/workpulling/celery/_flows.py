@@ -138,7 +138,7 @@ def _unfinished_jobs(flow: Flow, task_id: str) -> Steps[list[JobStatus]]:
     """Tries a look-up first, because a list needs a further right and has no index."""
     id = f"{_SOURCE}|{task_id}"
     try:
-        if (job := (yield from flow.status(id))).state == "stored":
+        if not (job := (yield from flow.status(id))).finished:
             return [job]
     except NotFound:
         pass
