@@ -127,8 +127,8 @@ def celery(role: str) -> None:
         measure(lambda number: task.delay(number).get(), many, (lambda: clock.delay().get()) if backend else None)
 
 
-if __name__ == "__main__":
-    if sys.argv[2] not in ("client", "chord"):
-        for module in filter(None, os.environ["BENCH_IMPORTS"].split(",")):
-            importlib.import_module(module)
-    {"workpulling": workpulling, "fan-out": fan_out, "celery": celery}[sys.argv[1]](sys.argv[2])
+# There is no __main__ block, because each process of a worker needs these imports and makes its own Worker.
+if sys.argv[2] not in ("client", "chord"):
+    for module in filter(None, os.environ["BENCH_IMPORTS"].split(",")):
+        importlib.import_module(module)
+{"workpulling": workpulling, "fan-out": fan_out, "celery": celery}[sys.argv[1]](sys.argv[2])

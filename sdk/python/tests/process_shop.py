@@ -164,12 +164,13 @@ def until_drain(name):
     note(f"{name}.drained")
 
 
+while Path("import.slow").exists():
+    time.sleep(0.02)
+if Path("import.fails").exists():
+    raise ImportError("no such module")
+
 if __name__ == "__main__":
-    note("workers" if not Path("ports").exists() else "imports")
+    note("workers")
     note("ports", os.environ["PORT"])
-    while Path("import.slow").exists():
-        time.sleep(0.02)
-    if Path("import.fails").exists():
-        raise ImportError("no such module")
     app.run(processes=True)
     note("returned")

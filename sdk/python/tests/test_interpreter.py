@@ -1,11 +1,14 @@
-"""With processes=True, each process runs the program again, as it was started."""
+"""With processes=True, each process loads the program as it was started, but without its __main__ block."""
 
+import json
 import os
 import sys
 
 import pytest
 from test_forking import Program
 from test_supervisor import TIMEOUT, eventually, runs
+
+from workpulling import _command_line
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="processes need Linux")
 
@@ -60,6 +63,111 @@ def test_a_process_starts_as_the_program_did(arguments):
         assert program.log() == f"exit of {child}\nafter run\nexit of {program.process.pid}\n"
 
 
+GUARDED = """
+import json, os, pickle, socket, sys
+import workpulling
+workpulling._worker._WATCH_AFTER = 600  # there is no sidecar
+socket.setdefaulttimeout(600)
+os.environ["OWN"] = str(os.getpid())
+found = {"arguments": list(sys.argv), "path": sys.path[0], "file": globals().get("__file__"), "package": __package__}
+app = workpulling.App("shop")
+
+class Order: pass
+
+@app.task
+def look():
+    assert type(pickle.loads(pickle.dumps(Order()))) is Order
+    assert os.environ["OWN"] == str(os.getpid())
+    return [found, os.getcwd(), os.environ["ADDED"], os.environ.get("SECRET")]
+
+if __name__ == "__main__":
+    print(json.dumps(found))
+    os.environ["ADDED"] = os.environ.pop("SECRET")
+    os.chdir("/")
+    app.run(processes=True)
+"""
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [["shop/__main__.py"], ["-P", "shop/__main__.py"], ["shop"], ["-m", "shop"], ["-umshop.__main__"], ["-c", GUARDED]],
+    ids=["script", "safe path", "directory", "package", "module", "code"],
+)
+def test_the_main_block_runs_once_and_its_environment_reaches_the_processes(arguments):
+    command = (sys.executable, *arguments, "-m", "a b")
+    with Program(command=command, files={"shop/__main__.py": GUARDED}, SECRET="s") as program:
+        seen = json.load(program.send("look").getresponse())
+        program.stop()
+        (line,) = program.log().splitlines()
+        assert seen == [json.loads(line), "/", "s", None]
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("-u app.py -c x", (["-u"], "script", "app.py", ["-c", "x"])),
+        ("-X dev -Werror -OOm shop -u", (["-X", "dev", "-W", "error", "-O", "-O"], "-m", "shop", ["-u"])),
+        ("--check-hash-based-pycs never -cpass", (["--check-hash-based-pycs", "never"], "-c", "pass", [])),
+        ("-- -app.py", ([], "script", "-app.py", [])),
+        ("-s - a", (["-s"], "-", "", ["a"])),
+        ("", ([], "-", "", [])),
+    ],
+)
+def test_the_options_of_the_interpreter_are_told_from_those_of_the_program(words, expected):
+    assert _command_line.parse(words.split()) == expected
+
+
+@pytest.mark.parametrize(
+    ("outside", "inside", "lacks"),
+    [
+        ("", "app = App('shop')", "its App; assign it to a variable of a module, and create or import it outside"),
+        ("", "app = worker(lambda _: 1)", "its Worker;"),
+        ("app = App('shop')", "app.task(lambda: 1, name='late')", "the task 'late'; define or import every task"),
+        ("app = worker(lambda _: 1)", "def other(_): pass\n    app = worker(other)", "the task 'other';"),
+    ],
+    ids=["app", "worker", "task", "another worker"],
+)
+def test_a_process_that_lacks_the_app_or_a_task_ends_the_worker_with_the_remedy(outside, inside, lacks):
+    code = (
+        f"from workpulling import *\n{outside}\nif __name__ == '__main__':\n    {inside}\n    app.run(processes=True)"
+    )
+    with Program(command=(sys.executable, "-c", code)) as program:
+        assert program.process.wait(TIMEOUT) == 1
+        (line,) = program.log().splitlines()
+        assert line.startswith(f"the worker's processes lack {lacks}")
+
+
+def test_a_process_serves_the_worker_that_the_main_block_has_chosen():
+    code = """
+def small(_): return "small"
+def large(_): return "large"
+chosen = workpulling.worker(small)
+other = workpulling.worker(large)
+if __name__ == "__main__":
+    chosen = other
+    chosen.run(processes=True)
+"""
+    with Program(code) as program:
+        assert program.send().getresponse().read() == b"large"
+
+
+def test_a_command_of_flask_runs_jobs():
+    pytest.importorskip("flask")
+    files = {
+        "launch.py": "import flask.cli\nif __name__ == '__main__': flask.cli.main()",
+        "site_.py": """
+import flask, workpulling
+workpulling._worker._WATCH_AFTER = 600  # there is no sidecar
+app = flask.Flask("shop")
+@app.cli.command()
+def work():
+    workpulling.worker(lambda _: [flask.current_app.name]).run(processes=True)
+""",
+    }
+    with Program(command=(sys.executable, "launch.py", "--app=site_", "work"), files=files) as program:
+        assert program.result() == ["shop"]
+
+
 def test_a_management_command_of_django_runs_jobs():
     pytest.importorskip("django")
     files = {
@@ -94,7 +202,7 @@ class Command(django.core.management.BaseCommand):
 def test_a_program_that_cannot_run_again_ends_the_worker_with_the_cause(code, cause, tracebacks):
     with Program(f"{code}\napp.run(processes=True)") as program:
         assert program.process.wait(TIMEOUT) == 1
-        assert program.log().count(cause) == program.log().count("before it reached run()") == 1
+        assert program.log().count(cause) == program.log().count("before it had loaded the program") == 1
         assert program.log().count("Traceback") == tracebacks
 
 
@@ -107,7 +215,7 @@ fcntl.flock(lock := open("lock", "w"), fcntl.LOCK_EX)
 app.run(processes=True)
 """
     with Program(code) as program:
-        eventually(lambda: "has not reached run()" in program.log() and len(program.notes("workers")) == 2)
+        eventually(lambda: "has not loaded the program" in program.log() and len(program.notes("workers")) == 2)
         assert not program.listens()
         program.stop()
         assert not any(map(runs, program.notes("workers")))

@@ -223,7 +223,7 @@ def test_a_program_that_no_longer_starts_is_reported_once_and_costs_no_attempt(s
     for name in ("import.fails", "late.end"):
         (shop.dir / name).touch()
     jobs = [shop.submit("hold", name="late") for _ in range(3)]
-    eventually(lambda: "before it reached run()" in shop.log())
+    eventually(lambda: "before it had loaded the program" in shop.log())
     (shop.dir / "import.fails").unlink()
     assert [job.result(TIMEOUT) for job in jobs] == [1, 1, 1]
     assert shop.log().count("Traceback") == shop.log().count("ImportError: no such module") == 1

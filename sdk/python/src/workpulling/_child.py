@@ -8,16 +8,19 @@ import os
 import signal
 import socket
 import sys
-from typing import NoReturn, Protocol
+from typing import NoReturn, Protocol, runtime_checkable
 
+from . import _interpreter
 from ._answer import REPLACE_WORKER, Answer
+from ._blueprint import Blueprint, Incomplete
 from ._crash_log import SharedTail, redirect_faults_from_stderr, send_faults_to
 from ._errors import Cancelled
 from ._forking import flush_reports
 from ._interpreter import Handover
 from ._job import Job, log, only_job, running
+from ._logs import prepare_output
 from ._process import restore_signals_in_children, threads
-from ._stream import FRAME_LENGTH, encode_answer, encode_frame
+from ._stream import FRAME_LENGTH, encode_answer, encode_frame, read_frame
 from ._task_table import Declaration
 
 try:
@@ -25,16 +28,20 @@ try:
 except ImportError:
     _new_loop = asyncio.new_event_loop
 
-REACHED_RUN = b"run"
-"""Is the tail of a child that has reached run, until its first job."""
+LOADED = b"loaded"
+"""Is the tail of a child that has loaded the program, until its first job."""
+INCOMPLETE = b"incomplete:"
+"""Begins the tail of a child that lacks the service or a task. The cause and the remedy follow."""
 
 
+@runtime_checkable
 class JobService(Protocol):
     """What a supervisor and its children need of a Worker or an App."""
 
     _async_handlers: set[bool]
 
     def _declarations(self) -> dict[str, Declaration] | None: ...
+    def _handler_names(self) -> list[str]: ...
     def _start_plain(self) -> None: ...
     async def _start_serving(self) -> None: ...
     async def _serve_job(self, body: bytes, job: Job) -> Answer: ...
@@ -42,8 +49,32 @@ class JobService(Protocol):
 
 def run_child(service: JobService, handover: Handover) -> NoReturn:
     """Does not return, because the rest of the program is the supervisor's."""
+    _serve_one_of([service], _receive_blueprint(handover), handover)
+
+
+def run_loaded_child() -> NoReturn:
+    """Serves the jobs of a program that has not called run, because that call is in its __main__ block."""
+    handover = _interpreter.handover
+    assert handover is not None
+    blueprint = _receive_blueprint(handover)
+    blueprint.adopt_surroundings(_interpreter.first_environment)
+    prepare_output()
+    _serve_one_of([held for held in blueprint.held_values() if isinstance(held, JobService)], blueprint, handover)
+
+
+def _receive_blueprint(handover: Handover) -> Blueprint:
     if handover.pid != os.getpid():  # as another supervisor, it would start processes without end
-        sys.exit("processes=True runs the program again, so a subprocess must not call run; pass preload=True")
+        sys.exit("processes=True loads the program again, so a subprocess must not call run; pass preload=True")
+    return Blueprint(*read_frame(handover.supervisor))
+
+
+def _serve_one_of(candidates: list[JobService], blueprint: Blueprint, handover: Handover) -> NoReturn:
+    try:
+        service = blueprint.choose(candidates)
+    except Incomplete as error:
+        report = INCOMPLETE + str(error).encode()
+        SharedTail(handover.tail).write(len(report), report)
+        os._exit(1)
     os._exit(_Runner(service, handover).run())
 
 
@@ -60,7 +91,7 @@ class _Runner:
 
     def run(self) -> int:
         """Returns the exit code."""
-        self._tail.write(0, REACHED_RUN)
+        self._tail.write(0, LOADED)
         send_faults_to(self._fault_pipe)
         restore_signals_in_children()
         self._loop: asyncio.AbstractEventLoop = _new_loop()

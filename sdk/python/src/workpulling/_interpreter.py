@@ -1,16 +1,23 @@
-"""Runs the program again in a fresh interpreter, which becomes a child of the supervisor when it reaches run.
+"""Starts a fresh interpreter, which loads the program and becomes a child of the supervisor.
 
-A program can change its environment and directory before that, so the interpreter gets those that it started with.
+A program can change its environment and directory as it loads, so the interpreter gets those that it started with.
 """
 
 import contextlib
 import os
 import stat
 import sys
+import traceback
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
+from . import _command_line
+
 _VARIABLE = "WORKPULLING_CHILD"
+_LOAD = f"import sys; sys.path.insert(0, sys.argv[1]); import _loader; sys.modules.pop('_loader').main({__package__!r})"
+_SDK_DIRECTORY = os.path.dirname(os.path.abspath(__file__))
+# The __main__ block of manage.py or flask is the only way to the app.
+_LAUNCHERS = ("django.core.management", "flask.cli")
 
 
 class Handover(NamedTuple):
@@ -32,8 +39,15 @@ def execute(passed: Handover) -> NoReturn:
     _reopen_stdin()
     if _directory is not None:
         os.chdir(_directory)
-    environment = _environment | {_VARIABLE: " ".join(map(str, passed))}
-    os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)
+    environment = first_environment | {_VARIABLE: " ".join(map(str, passed))}
+    os.execve(sys.executable, [sys.executable, *_arguments()], environment)
+
+
+def _arguments() -> list[str]:
+    if any(frame.f_globals.get("__name__") in _LAUNCHERS for frame, _ in traceback.walk_stack(sys._getframe())):
+        return sys.orig_argv[1:]
+    options, kind, target, arguments = _command_line.parse(sys.orig_argv[1:])
+    return [*options, "-c", _LOAD, _SDK_DIRECTORY, kind, target, *arguments]
 
 
 def _reopen_stdin() -> None:
@@ -83,5 +97,5 @@ def _first_directory() -> str | None:
 
 handover = _take_handover()
 """Is None unless a supervisor has started this program."""
-_environment = _first_environment()
+first_environment = _first_environment()
 _directory = _first_directory()

@@ -1,6 +1,7 @@
 """The supervisor's connections. The sidecar sends HTTP requests, and a child exchanges frames that need no parsing."""
 
 import marshal
+import os
 import selectors
 import socket
 import struct
@@ -30,10 +31,22 @@ def encode_answer(answer: Answer) -> bytes:
     return b"HTTP/1.1 %d \r\n%s\r\n%s" % (answer.status, head, answer.body)
 
 
-def encode_frame(*values: dict[str, str] | bytes | bool) -> bytes:
-    """A child gets a job's headers and body. It returns the encoded answer, and whether that is its last."""
+def encode_frame(*values: Any) -> bytes:
+    """A child gets a Blueprint, and then each job's headers and body.
+
+    It returns the encoded answer, and whether that is its last.
+    """
     data = marshal.dumps(values)
     return FRAME_LENGTH.pack(len(data)) + data
+
+
+def read_frame(descriptor: int) -> tuple[Any, ...]:
+    """Blocks. It reads ahead, so no second frame may be on its way."""
+    os.set_blocking(descriptor, True)  # socket.setdefaulttimeout changes that
+    with open(descriptor, "rb", closefd=False) as source:
+        (length,) = FRAME_LENGTH.unpack(source.read(FRAME_LENGTH.size))
+        values: tuple[Any, ...] = marshal.loads(source.read(length))
+    return values
 
 
 class FrameReader:

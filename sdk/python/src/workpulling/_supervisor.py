@@ -25,7 +25,8 @@ from typing import NoReturn
 
 from . import _guard, _interpreter
 from ._answer import Answer, answer_unless_job
-from ._child import REACHED_RUN, JobService, run_child
+from ._blueprint import Blueprint
+from ._child import INCOMPLETE, LOADED, JobService, run_child
 from ._crash_log import FaultPipe, SharedTail, summary_of_fault, tail_memory
 from ._forking import flush_output, prepare_to_fork
 from ._http import ConnectionPool, Request, Response
@@ -48,9 +49,9 @@ _RESTART_TIMEOUT_SECONDS = 0.25
 _RATE_TOLERANCE = 0.1
 _SLOW_START_SECONDS = 30
 _MAX_BACKOFF_SECONDS = 30
-_RUNS_AGAIN = (
-    "each process runs the program again up to that call, so move code that binds a port, takes a lock or must run "
-    "only once into a program of its own, or pass preload=True"
+_LOADS_AGAIN = (
+    "each process loads it again, so move code that binds a port, takes a lock or must run only once under "
+    '`if __name__ == "__main__":`, or pass preload=True'
 )
 
 
@@ -91,7 +92,7 @@ class _Child:
 
     @property
     def importing(self) -> bool:
-        return not self.started and self.tail.read()[1] != REACHED_RUN
+        return not self.started and self.tail.read()[1] != LOADED
 
     def stop(self, grace: float) -> None:
         self.kill_at = min(self.kill_at, time.monotonic() + grace)
@@ -104,6 +105,7 @@ class Supervisor:
     def __init__(self, service: JobService, preload: bool) -> None:
         self._service = service
         self._preload = preload
+        self._blueprint = encode_frame(*Blueprint.of(service))
         self._selector = selectors.PollSelector()  # an epoll instance would be shared with the children
         self._signals, self._signal_writer = socket.socketpair()
         self._children: dict[int, _Child] = {}
@@ -147,7 +149,7 @@ class Supervisor:
         while self._children and not first.started:
             self._step()
             if first.importing and time.monotonic() >= report_at:
-                log_to_stderr(f"the first process has not reached run() after {_SLOW_START_SECONDS} s; {_RUNS_AGAIN}")
+                log_to_stderr(f"the first process has not loaded the program in {_SLOW_START_SECONDS} s; {_LOADS_AGAIN}")
                 report_at = math.inf
         self._first_start_seconds = time.monotonic() - began
 
@@ -245,6 +247,7 @@ class Supervisor:
         limit = 60 + 10 * self._first_start_seconds * self._wanted
         child = _Child(guard, stream, tail, faults, kill_at=time.monotonic() + limit)
         self._children[guard] = child
+        stream.send(self._blueprint)
 
     def _become_child(self, connection: int, tail: int, fault_pipe: int) -> NoReturn:
         handover = _interpreter.Handover(os.getpid(), connection, tail, fault_pipe)
@@ -309,10 +312,8 @@ class Supervisor:
         elif child.started:
             log_to_stderr(f"an idle process {ending}")
             self._next_fork = time.monotonic() + _CHECK_SECONDS  # its successor may end in the same way
-        elif child.importing:
-            self._back_off(f"a starting process {ending} before it reached run(); {_RUNS_AGAIN}")
         else:
-            self._back_off(f"a starting process {ending}; check the startup hook, which runs in every process")
+            self._back_off(_cause_of_failed_start(child, ending))
 
     def _check(self, child: _Child, now: float) -> None:
         if now >= child.kill_at:
@@ -326,6 +327,15 @@ class Supervisor:
             _send_tail(child, child.request)
             if grace := _grace_if_over(child.request):
                 child.stop(grace)
+
+
+def _cause_of_failed_start(child: _Child, ending: str) -> str:
+    _, tail = child.tail.read()
+    if tail.startswith(INCOMPLETE):
+        return tail.removeprefix(INCOMPLETE).decode()
+    if child.importing:
+        return f"a starting process {ending} before it had loaded the program; {_LOADS_AGAIN}"
+    return f"a starting process {ending}; check the startup hook, which runs in every process"
 
 
 def _print_fault(child: _Child) -> str:

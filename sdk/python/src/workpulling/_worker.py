@@ -68,12 +68,16 @@ class _Service(abc.ABC):
         """Returns the tasks by name, or None if jobs of any type are handled."""
         return None
 
+    def _handler_names(self) -> list[str]:
+        """Tells this service from another one in a process that has loaded the same program."""
+        return list(self._declarations() or ())
+
     def run(self, port: int | None = None, *, processes: bool = False, preload: bool = False) -> None:
         """Serves jobs on loopback until SIGTERM. The port is that in PORT, or 8080.
 
-        With processes, a job that hangs or crashes does not harm the others. Each process runs the program again up
-        to this call, then startup, and then one job at a time. Other systems than Linux use threads, with a warning.
-        Reaching the container's memory limit can still end all of them.
+        With processes, a job that hangs or crashes does not harm the others. Each process loads the program without
+        its __main__ block, runs startup, and then one job at a time. Other systems than Linux use threads, with a
+        warning. Reaching the container's memory limit can still end all of them.
 
         With preload, the processes are forked from this one instead, and share its memory. The worker then refuses
         to start while a connection is open.
@@ -235,6 +239,9 @@ class Worker(_Service):
         await super()._start()
         if isinstance(self._only_route.decode, PayloadDecoder):
             self._only_route.decode.resolve()  # a wrong annotation stops the rollout, instead of failing jobs
+
+    def _handler_names(self) -> list[str]:
+        return [getattr(self.handler, "__qualname__", type(self.handler).__name__)]
 
     def _route(self, job: Job) -> Route:
         return self._only_route

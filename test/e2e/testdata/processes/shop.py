@@ -5,9 +5,7 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import time
-from pathlib import Path
 
 from workpulling import App, current_job
 
@@ -41,6 +39,6 @@ def hold_gil() -> None:
 
 
 if __name__ == "__main__":
-    # The worker is process 1. Its children run this too, with the same arguments.
-    assert Path("/proc/1/cmdline").read_text().split("\0")[1:-1] == sys.orig_argv[1:]
+    # The worker is process 1.
+    assert os.getpid() == 1
     app.run(processes=True)
