@@ -14,7 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from workpulling import App, current_job
+from workpulling import App, Delay, Reject, current_job
 
 
 def note(name, value=None):
@@ -149,6 +149,20 @@ def say(text, fault=None, threads=0, times=1):
 async def say_async(text, fault):
     print(text)
     FAULTS[fault]()
+
+
+lost_context = []
+
+
+@app.task(attempts=1)
+def embed(outcome="result"):
+    if outcome == "break":
+        lost_context.append(True)
+    if outcome in ("reject", "delay"):
+        raise Reject if outcome == "reject" else Delay
+    if lost_context:
+        raise RuntimeError("device-side assert triggered")
+    return os.getpid()
 
 
 @app.task

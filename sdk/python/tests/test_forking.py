@@ -6,6 +6,7 @@ import json
 import signal
 import socket
 import sys
+import uuid
 
 import httpx
 import pytest
@@ -23,6 +24,7 @@ workpulling._worker._WATCH_AFTER = 600  # there is no sidecar
 workpulling._limits.LimitSender.declare = lambda *_: asyncio.sleep(0)
 """
 SHOP = "app.run(processes=True)"
+NO_WAIT_REPORTS = "workpulling._supervisor._Delivery.restart_timeout = lambda _: True\n"
 
 
 class Program(Bed):
@@ -76,6 +78,22 @@ def test_a_preloaded_child_keeps_the_log_of_its_crash():
         answer = program.send("say", text="last words\n", fault="segfault").getresponse()
         log = base64.b64decode(answer.getheader("workpulling-log").split()[1]).decode()
         assert "last words\nFatal Python error" in log
+
+
+def test_a_process_in_which_jobs_keep_raising_is_replaced_and_its_successor_only_after_a_pause():
+    with Program(NO_WAIT_REPORTS + "workpulling._replacement._FIRST_PAUSE_SECONDS = 300\n" + SHOP) as program:
+
+        def statuses(*outcomes):
+            for outcome in outcomes:
+                program.headers["ce-workpullingmessageid"] = str(uuid.uuid4())
+                yield program.send("embed", outcome=outcome).getresponse().status
+
+        outcomes = ("break", "result", "reject", "result", "delay", "result", "result", "result")
+        assert list(statuses(*outcomes)) == [500, 500, 422, 500, 503, 500, 500, 200]
+        first, _ = program.notes("startups")
+        assert program.notes("exits") == [first]
+        assert list(statuses("break", *7 * ["result"])) == 8 * [500]
+        assert program.log().count("a process is replaced, because its last 5 jobs raised an exception") == 1
 
 
 def test_a_job_needs_the_workers_token():

@@ -125,7 +125,7 @@ class _Runner:
         redirect_faults_from_stderr(self._fault_pipe)  # the startup hook may have enabled faulthandler
         reader, writer = await asyncio.open_unix_connection(sock=self._supervisor)
         writer.transport.set_write_buffer_limits(0)  # drain then waits for the last byte
-        writer.write(encode_frame(b"", False))  # says that this child is ready
+        writer.write(encode_frame(b"", 0, False))  # says that this child is ready
         while not self._exiting:
             (length,) = FRAME_LENGTH.unpack(await reader.readexactly(FRAME_LENGTH.size))
             writer.write(await self._run_job(*marshal.loads(await reader.readexactly(length))))
@@ -145,7 +145,7 @@ class _Runner:
             self._exiting = True
             answer = answer._replace(headers=tuple(field for field in answer.headers if field != REPLACE_WORKER))
         self._job = None
-        return encode_frame(encode_answer(answer), is_last)
+        return encode_frame(encode_answer(answer), answer.status, is_last)
 
     def _on_sigterm(self, *_: object) -> None:
         if self._exiting:

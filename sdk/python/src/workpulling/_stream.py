@@ -34,7 +34,7 @@ def encode_answer(answer: Answer) -> bytes:
 def encode_frame(*values: Any) -> bytes:
     """A child gets a Blueprint, and then each job's headers and body.
 
-    It returns the encoded answer, and whether that is its last.
+    It returns the encoded answer, its status, and whether that is its last.
     """
     data = marshal.dumps(values)
     return FRAME_LENGTH.pack(len(data)) + data

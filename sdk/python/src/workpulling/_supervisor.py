@@ -33,6 +33,7 @@ from ._http import ConnectionPool, Request, Response
 from ._job import Job
 from ._job_log import log_header
 from ._logs import log_to_stderr
+from ._replacement import ReplacementBackoff, Streak
 from ._request_reader import RequestReader, SidecarRequest
 from ._server import JOB_SECONDS, exit_after_main_thread
 from ._stream import FrameReader, Stream, encode_answer, encode_frame
@@ -85,6 +86,7 @@ class _Child:
     stopping: bool = False
     request: _Delivery | None = None
     sent_tail: tuple[int, bytes] | None = None
+    streak: Streak = dataclasses.field(default_factory=Streak)
 
     @property
     def free(self) -> bool:
@@ -112,6 +114,7 @@ class Supervisor:
         self._waiting = collections.deque[_Delivery]()
         self._next_check = self._next_fork = 0.0
         self._backoff = 1
+        self._replacements = ReplacementBackoff()
         self._wanted = 1  # the most jobs that there have been at once
         self._has_just_started = False
         self._first_start_seconds = math.inf
@@ -149,7 +152,9 @@ class Supervisor:
         while self._children and not first.started:
             self._step()
             if first.importing and time.monotonic() >= report_at:
-                log_to_stderr(f"the first process has not loaded the program in {_SLOW_START_SECONDS} s; {_LOADS_AGAIN}")
+                log_to_stderr(
+                    f"the first process has not loaded the program in {_SLOW_START_SECONDS} s; {_LOADS_AGAIN}"
+                )
                 report_at = math.inf
         self._first_start_seconds = time.monotonic() - began
 
@@ -159,6 +164,7 @@ class Supervisor:
             key.data()
         now = time.monotonic()
         if self._shutdown_at is None:
+            self._replace_broken_child(now)
             self._dispatch(now)
             self._start_missing_children(now)
         if now >= wait_ends:
@@ -192,8 +198,17 @@ class Supervisor:
                 self._waiting.remove(request)
                 request.delay()
 
+    def _replace_broken_child(self, now: float) -> None:
+        broken = next((child for child in self._children.values() if child.streak.is_broken and child.free), None)
+        if broken and self._replacements.allows(now):
+            log_to_stderr(f"a process is replaced, because its last {broken.streak.failures} jobs raised an exception")
+            self._replacements.note_replacement(broken.streak, now)
+            broken.stop(_EXIT_GRACE)
+
     def _dispatch(self, now: float) -> None:
-        for child in self._children.values():
+        if not self._waiting:
+            return
+        for child in sorted(self._children.values(), key=lambda child: child.streak.is_broken):
             while child.free and self._waiting:
                 request = self._waiting.popleft()
                 has_waited = now - request.timeout_began > _UNCOUNTED_WAIT_SECONDS
@@ -271,9 +286,10 @@ class Supervisor:
         self._next_fork = time.monotonic() + self._backoff
         self._backoff = min(2 * self._backoff, _MAX_BACKOFF_SECONDS)
 
-    def _on_answer(self, child: _Child, answer: bytes, is_last: bool) -> None:
+    def _on_answer(self, child: _Child, answer: bytes, status: int, is_last: bool) -> None:
         if child.request:
             child.request.sidecar.send(answer)
+            self._count_outcome(child.streak, child.request.message.headers, status)
             _print_fault(child)  # a library can survive a fault, which must not appear under a later job
             child.request = None
         elif not child.stopping:
@@ -284,6 +300,14 @@ class Supervisor:
         if is_last:
             child.stopping = True
             child.kill_at = time.monotonic() + _EXIT_GRACE
+
+    def _count_outcome(self, streak: Streak, headers: dict[str, str], status: int) -> None:
+        task = headers.get("ce-type", "")
+        if status == http.HTTPStatus.INTERNAL_SERVER_ERROR:
+            streak.fail(headers["ce-workpullingmessageid"], task)
+        elif status < http.HTTPStatus.MULTIPLE_CHOICES:
+            streak.succeed()
+            self._replacements.note_success(streak, task)
 
     def _on_signals(self) -> None:
         numbers = set(self._signals.recv(4096))
