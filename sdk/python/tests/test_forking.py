@@ -48,11 +48,14 @@ class Program(Bed):
         eventually(self.listens)
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT)
         self.callback(connection.close)
+        self.request(connection, task, **arguments)
+        return connection
+
+    def request(self, connection, task, **arguments):
         url = "http://{}:{}".format(*self.no_sidecar.getsockname())
         headers = {"ce-workpullingmessageid": "a", "ce-type": task, "workpulling-job-url": url}
         headers |= {"workpulling-max-log-bytes": "4096", **self.headers}
         connection.request("POST", "/", json.dumps(arguments), headers)
-        return connection
 
     def result(self):
         return json.load(self.send().getresponse())
@@ -139,6 +142,26 @@ def test_a_failing_first_startup_ends_the_worker():
     with Program("note('startup.fails')\n" + SHOP) as program:
         assert program.process.wait(TIMEOUT) == 1
         assert "OSError: no database" in program.log()
+
+
+def test_a_worker_that_cannot_start_further_processes_closes_its_port_finishes_its_job_and_exits():
+    with Program(NO_WAIT_REPORTS + "workpulling._start_backoff._MAX_TRIES = 2\n" + SHOP) as program:
+        running = program.send("hold", name="long")
+        program.noted("long")
+        (program.dir / "startup.fails").touch()
+
+        waiting = program.send("echo", value=1)
+        while "the worker gives up" not in program.log():
+            answer = waiting.getresponse()
+            assert (answer.status, answer.read()) == (503, b"")
+            program.request(waiting, "echo", value=1)
+        eventually(lambda: not program.listens())
+        assert len(program.notes("startups")) == 3
+
+        (program.dir / "long.end").touch()
+        assert json.load(running.getresponse()) == 1
+        assert program.process.wait(TIMEOUT) == 1
+        assert program.log().endswith("check the startup hook, which runs in every process\n")
 
 
 def test_an_async_worker_sends_all_of_a_large_last_answer():

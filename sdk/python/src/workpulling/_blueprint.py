@@ -1,4 +1,4 @@
-"""What the supervisor tells a child, which has not run the program's __main__ block, about the worker that it serves."""
+"""What a child, which has not run the program's __main__ block, learns from the supervisor about its service."""
 
 import os
 import sys

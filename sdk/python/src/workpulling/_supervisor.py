@@ -36,6 +36,7 @@ from ._logs import log_to_stderr
 from ._replacement import ReplacementBackoff, Streak
 from ._request_reader import RequestReader, SidecarRequest
 from ._server import JOB_SECONDS, exit_after_main_thread
+from ._start_backoff import StartBackoff
 from ._stream import FrameReader, Stream, encode_answer, encode_frame
 from ._task_table import with_doubt
 
@@ -49,7 +50,6 @@ _RESTART_TIMEOUT_SECONDS = 0.25
 # A job under a rate may start late by this share of the time between two starts, or of a second.
 _RATE_TOLERANCE = 0.1
 _SLOW_START_SECONDS = 30
-_MAX_BACKOFF_SECONDS = 30
 _LOADS_AGAIN = (
     "each process loads it again, so move code that binds a port, takes a lock or must run only once under "
     '`if __name__ == "__main__":`, or pass preload=True'
@@ -81,6 +81,7 @@ class _Child:
     stream: Stream
     tail: SharedTail
     faults: FaultPipe
+    began: float
     kill_at: float
     started: bool = False
     stopping: bool = False
@@ -113,12 +114,18 @@ class Supervisor:
         self._children: dict[int, _Child] = {}
         self._waiting = collections.deque[_Delivery]()
         self._next_check = self._next_fork = 0.0
-        self._backoff = 1
+        self._starts = StartBackoff()
         self._replacements = ReplacementBackoff()
         self._wanted = 1  # the most jobs that there have been at once
         self._has_just_started = False
         self._first_start_seconds = math.inf
         self._shutdown_at: float | None = None
+        self._listener: socket.socket | None = None
+        self._fatal_cause: str | None = None  # the worker exits with it once its running jobs have ended
+
+    @property
+    def _takes_jobs(self) -> bool:
+        return self._shutdown_at is None and self._fatal_cause is None
 
     def serve(self, port: int) -> None:
         if threading.current_thread() is not threading.main_thread():
@@ -131,13 +138,15 @@ class Supervisor:
             signal.signal(number, lambda *_: None)  # only a signal with a handler is written to that socket
         try:
             self._start_first_child()
-            if self._shutdown_at is None:
-                listener = socket.create_server(("127.0.0.1", port), backlog=socket.SOMAXCONN)
+            if self._takes_jobs:
+                self._listener = listener = socket.create_server(("127.0.0.1", port), backlog=socket.SOMAXCONN)
                 listener.setblocking(False)
                 self._selector.register(listener, selectors.EVENT_READ, lambda: self._accept(listener))
-            while self._children or self._shutdown_at is None:
+            while self._children or self._takes_jobs:
                 self._step()
             faulthandler.dump_traceback_later(_EXIT_GRACE, exit=True, file=2)  # limits the program's own cleanup
+            if self._fatal_cause is not None:
+                sys.exit(self._fatal_cause)  # a restart shows the fault in the pool's status
         finally:
             for request in self._waiting:
                 request.delay()
@@ -147,9 +156,8 @@ class Supervisor:
     def _start_first_child(self) -> None:
         began = time.monotonic()
         self._fork()
-        (first,) = self._children.values()
         report_at = began + _SLOW_START_SECONDS
-        while self._children and not first.started:
+        while (first := next(iter(self._children.values()), None)) and not first.started:
             self._step()
             if first.importing and time.monotonic() >= report_at:
                 log_to_stderr(
@@ -163,7 +171,7 @@ class Supervisor:
         for key, _ in self._selector.select(min(self._next_check, wait_ends) - time.monotonic()):
             key.data()
         now = time.monotonic()
-        if self._shutdown_at is None:
+        if self._takes_jobs:
             self._replace_broken_child(now)
             self._dispatch(now)
             self._start_missing_children(now)
@@ -175,6 +183,8 @@ class Supervisor:
             self._next_check = time.monotonic() + _CHECK_SECONDS
 
     def _accept(self, listener: socket.socket) -> None:
+        if self._listener is None:  # an earlier event of this step has closed it
+            return
         with contextlib.suppress(BlockingIOError, ConnectionError):
             peer, _ = listener.accept()
             peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -189,8 +199,7 @@ class Supervisor:
 
     def _hold_waiting(self, now: float) -> None:
         """Keeps the jobs while a child is on its way. Otherwise another worker may be able to run them sooner."""
-        starts_fail = self._backoff > 1
-        expects_child = self._shutdown_at is None and not starts_fail
+        expects_child = self._takes_jobs and self._starts.failed_tries == 0
         longest_wait = _SLOW_START_SECONDS + 2 * self._first_start_seconds
         for request in list(self._waiting):
             may_wait = expects_child and now - request.arrived < longest_wait
@@ -240,11 +249,12 @@ class Supervisor:
         if missing > 0 and not self._has_just_started:
             missing = 1 if all(child.started for child in self._children.values()) else 0
         self._has_just_started = False
-        while missing > 0 and now >= self._next_fork:
+        while missing > 0 and now >= self._next_fork and self._starts.allows(now) and self._takes_jobs:
             self._fork()
             missing -= 1
 
     def _fork(self) -> None:
+        began = time.monotonic()
         flush_output()  # or the child would write it again
         ours, theirs = socket.socketpair()
         stream = Stream(ours, self._selector, FrameReader(), lambda _, frame: self._on_answer(child, *frame))
@@ -257,10 +267,11 @@ class Supervisor:
         except OSError as error:
             stream.close()
             faults.close()
-            return self._back_off(f"the worker cannot fork ({error}); raise its limits, or lower spec.concurrency")
+            cause = f"the worker cannot fork ({error}); raise its limits, or lower spec.concurrency"
+            return self._on_failed_start(cause, began)
         # Once the port is open, no probe would notice a start that hangs. The children may all share one core.
         limit = 60 + 10 * self._first_start_seconds * self._wanted
-        child = _Child(guard, stream, tail, faults, kill_at=time.monotonic() + limit)
+        child = _Child(guard, stream, tail, faults, began, kill_at=began + limit)
         self._children[guard] = child
         stream.send(self._blueprint)
 
@@ -278,13 +289,27 @@ class Supervisor:
             assert isinstance(key.fileobj, socket.socket | io.FileIO)
             key.fileobj.close()
 
-    def _back_off(self, cause: str) -> None:
-        if not self._children:
-            sys.exit(cause)  # no job runs, and a restart shows the fault in the pool's status
-        self._wanted = 1  # only a waiting job is worth another try
-        log_to_stderr(f"{cause}; the next process starts in {self._backoff} s at the earliest")
-        self._next_fork = time.monotonic() + self._backoff
-        self._backoff = min(2 * self._backoff, _MAX_BACKOFF_SECONDS)
+    def _on_failed_start(self, cause: str, began: float) -> None:
+        if self._fatal_cause is not None:
+            return
+        self._starts.note_failure(began, time.monotonic())
+        if self._children and not self._starts.is_exhausted:
+            self._wanted = 1  # only a waiting job is worth another try
+            log_to_stderr(f"{cause}; the next process starts in {self._starts.pause} s at the earliest")
+            return
+        self._fatal_cause = cause
+        if self._children:
+            log_to_stderr(
+                f"{cause}; the worker gives up, takes no more jobs, and exits once its running jobs have ended"
+            )
+        self._close_listener()
+
+    def _close_listener(self) -> None:
+        """Makes the sidecar report that the worker is not ready, while the running jobs keep their connections."""
+        if self._listener is not None:
+            self._selector.unregister(self._listener)
+            self._listener.close()
+            self._listener = None
 
     def _on_answer(self, child: _Child, answer: bytes, status: int, is_last: bool) -> None:
         if child.request:
@@ -295,7 +320,7 @@ class Supervisor:
         elif not child.stopping:
             child.started = True
             child.kill_at = math.inf
-            self._backoff = 1
+            self._starts.note_start()
             self._has_just_started = True
         if is_last:
             child.stopping = True
@@ -337,13 +362,13 @@ class Supervisor:
             log_to_stderr(f"an idle process {ending}")
             self._next_fork = time.monotonic() + _CHECK_SECONDS  # its successor may end in the same way
         else:
-            self._back_off(_cause_of_failed_start(child, ending))
+            self._on_failed_start(_cause_of_failed_start(child, ending), child.began)
 
     def _check(self, child: _Child, now: float) -> None:
         if now >= child.kill_at:
             os.kill(child.guard, _guard.KILL)
         elif child.request is None:
-            if self._shutdown_at is not None:
+            if not self._takes_jobs:
                 child.stop(_EXIT_GRACE)
         elif self._shutdown_at is not None and now >= self._shutdown_at + JOB_SECONDS:
             child.stop(_TIMEOUT_GRACE)
