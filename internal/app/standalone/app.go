@@ -13,7 +13,9 @@ import (
 
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/sidecar/worker/proctree"
 )
 
@@ -55,6 +57,27 @@ type app struct {
 	since atomic.Pointer[time.Time] // nil while the app does not run
 	// lastExit says how the app ended last. It is nil until run has restarted the app.
 	lastExit atomic.Pointer[string]
+	// lastCrash is nil until the app has failed or been killed in this call of run.
+	lastCrash atomic.Pointer[crash]
+}
+
+// crash is an end of the app with an error code or by a signal.
+type crash struct {
+	exit string
+	at   time.Time
+}
+
+// crashShownFor is how long the status names a crash, as the operator's does.
+const crashShownFor = 10 * time.Minute
+
+// recentCrash keeps an app that crashes repeatedly from passing for healthy between its crashes.
+func (a *app) recentCrash(now time.Time) flowstate.Problem {
+	last := a.lastCrash.Load()
+	if last == nil || now.Sub(last.at) >= crashShownFor {
+		return flowstate.Problem{}
+	}
+	return flowstate.Warning(v1alpha1.ReasonPodsFailing,
+		"the app of "+a.name+" "+last.exit+", and was restarted", "read the app's log and fix the cause")
 }
 
 // runningSince is when the app that runs was started; zero while none does.
@@ -69,6 +92,7 @@ func (a *app) runningSince() time.Time {
 func (a *app) run(ctx context.Context) {
 	delays := backoff.Exponential{Initial: firstRestart, Max: lastRestart}
 	a.lastExit.Store(nil)
+	a.lastCrash.Store(nil)
 	for {
 		began := a.clock.Now()
 		err := a.once(ctx)
@@ -84,6 +108,9 @@ func (a *app) run(ctx context.Context) {
 		pause := time.Duration(float64(delays.Next()) * (0.75 + a.random()/2))
 		exit := describe(err)
 		a.lastExit.Store(&exit)
+		if _, crashed := errors.AsType[*exec.ExitError](err); crashed {
+			a.lastCrash.Store(&crash{exit: exit, at: a.clock.Now()})
+		}
 		a.say("%s: the app %s; starting it again in %s", a.name, exit, pause.Round(time.Millisecond))
 		select {
 		case <-ctx.Done():

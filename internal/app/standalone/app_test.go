@@ -66,11 +66,21 @@ func TestANewRunForgetsHowTheAppLastEnded(t *testing.T) {
 	if a.lastExit.Load() == nil {
 		t.Fatal("the crash was not noted")
 	}
+	const want = "the app of a-0 ended with exit code 3, and was restarted"
+	if got := a.recentCrash(time.Now()).Cause; got != want {
+		t.Errorf("the status has the cause %q, want %q", got, want)
+	}
+	if late := a.recentCrash(time.Now().Add(crashShownFor)); late.Found() {
+		t.Errorf("the status keeps the cause %q", late.Cause)
+	}
 
 	defer start(t, a)()
 	testkit.Eventually(t, "the app runs again", func() bool { return content(a, "starts") == "x\nx" })
 	if exit := a.lastExit.Load(); exit != nil {
 		t.Errorf("the new run reports the old exit %q", *exit)
+	}
+	if old := a.recentCrash(time.Now()); old.Found() {
+		t.Errorf("the new run reports the old crash %q", old.Cause)
 	}
 }
 

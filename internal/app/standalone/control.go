@@ -74,15 +74,17 @@ func (c *control) describePool(planned *poolPlan) v1alpha1.WorkerPool {
 	var pool v1alpha1.WorkerPool
 	pool.Name, pool.Spec.Flows, pool.Spec.Replicas = planned.Name, planned.Spec.Flows, ptr.To(int32(planned.replicas))
 	var ready int32
-	var replaced flowstate.Problem
+	var disrupted flowstate.Problem
 	for _, w := range c.run.replicas {
 		if w.pool != planned {
 			continue
 		}
-		replaced = cmp.Or(replaced, w.recentlyReplaced(c.run.Clock.Now()))
+		now := c.run.Clock.Now()
+		disrupted = cmp.Or(disrupted, w.recentlyReplaced(now))
 		switch unready, since, exit := w.sidecar().Ready(), w.app.runningSince(), w.app.lastExit.Load(); {
 		case unready == nil:
 			ready++
+			disrupted = cmp.Or(disrupted, w.app.recentCrash(now))
 		case w.sidecar().Status().Draining: // it finishes its jobs before a planned restart, so its app is not at fault
 		case !since.IsZero() && c.run.Clock.Since(since) > deafFor:
 			pool.Status.Conditions, pool.Status.Problems = notReady(podhealth.NotListening("the app of " + w.name + " " + w.lacks(unready)))
@@ -91,11 +93,11 @@ func (c *control) describePool(planned *poolPlan) v1alpha1.WorkerPool {
 				flowstate.New(v1alpha1.ReasonPodsFailing, "the app of "+w.name+" "+*exit, "read the app's log and fix the cause"))
 		}
 	}
-	if replaced.Found() {
+	if disrupted.Found() {
 		pool.Status.Conditions = append(pool.Status.Conditions, metav1.Condition{
-			Type: v1alpha1.ConditionWorkersDisrupted, Status: metav1.ConditionTrue, Reason: replaced.Reason, Message: replaced.Message(),
+			Type: v1alpha1.ConditionWorkersDisrupted, Status: metav1.ConditionTrue, Reason: disrupted.Reason, Message: disrupted.Message(),
 		})
-		pool.Status.Problems = append(pool.Status.Problems, replaced.ToAPI())
+		pool.Status.Problems = append(pool.Status.Problems, disrupted.ToAPI())
 	}
 	pool.Status.Replicas, pool.Status.Ready = pool.Spec.Replicas, &ready
 	return pool
