@@ -103,6 +103,22 @@ def test_the_main_block_runs_once_and_its_environment_reaches_the_processes(argu
 
 
 @pytest.mark.parametrize(
+    "script",
+    [
+        '"$0" -m zipapp shop; exec "$0" shop.pyz',
+        '"$0" -m compileall -bq shop; exec "$0" shop/__main__.pyc',
+        'exec "$0" <shop/__main__.py',
+    ],
+    ids=["zip", "bytecode", "input"],
+)
+def test_a_program_that_is_no_source_file_runs_jobs(script):
+    command = ("sh", "-c", script, sys.executable)
+    with Program(command=command, files={"shop/__main__.py": GUARDED}, SECRET="s") as program:
+        found, *_ = json.load(program.send("look").getresponse())
+        assert found["path"] == json.loads(program.log())["path"]
+
+
+@pytest.mark.parametrize(
     ("words", "expected"),
     [
         ("-u app.py -c x", (["-u"], "script", "app.py", ["-c", "x"])),

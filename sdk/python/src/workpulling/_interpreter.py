@@ -14,7 +14,8 @@ from typing import NamedTuple, NoReturn
 from . import _command_line
 
 _VARIABLE = "WORKPULLING_CHILD"
-_LOAD = f"import sys; sys.path.insert(0, sys.argv[1]); import _loader; sys.modules.pop('_loader').main({__package__!r})"
+_PACKAGE = __name__.rpartition(".")[0]
+_LOAD = f"import sys; sys.path.insert(0, sys.argv[1]); import _loader; sys.modules.pop('_loader').main({_PACKAGE!r})"
 _SDK_DIRECTORY = os.path.dirname(os.path.abspath(__file__))
 # The __main__ block of manage.py or flask is the only way to the app.
 _LAUNCHERS = ("django.core.management", "flask.cli")

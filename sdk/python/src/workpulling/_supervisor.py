@@ -1,6 +1,6 @@
 """The main process of run(processes=True). It passes each job to a free child, and stops those whose attempt is over.
 
-It must be able to fork at any time, so it has no thread and no event loop, and runs none of the app's code. That
+It must be able to fork at any time, so it starts no thread or event loop, and runs none of the app's code. That
 includes log handlers: Sentry's would start a thread, and open a connection that later children would share.
 """
 
