@@ -236,3 +236,19 @@ app.run(processes=True)
         program.stop()
         assert not any(map(runs, program.notes("workers")))
         assert len(program.log().splitlines()) == 1
+
+
+def test_a_module_of_tasks_imports_the_app_from_the_program_in_each_process():
+    files = {
+        "shop.py": """
+import workpulling
+workpulling._worker._WATCH_AFTER = 600  # there is no sidecar
+app = workpulling.App("shop")
+import billing
+if __name__ == "__main__":
+    app.run(processes=True)
+""",
+        "billing.py": "from shop import app\n@app.task\ndef charge(): return ['charged']",
+    }
+    with Program(command=(sys.executable, "shop.py"), files=files) as program:
+        assert json.load(program.send("charge").getresponse()) == ["charged"]

@@ -370,7 +370,7 @@ class App(_Service):
         **location: Unpack[Location],
     ) -> None:
         super().__init__(startup)
-        if sys._getframe(1).f_globals.get("__name__") == "__main__":
+        if sys._getframe(1).f_globals is vars(sys.modules["__main__"]):  # a job's process gives it another name
             make_importable()
         options: dict[str, Any] = {"retry_for": retry_for, "outbox": outbox, "allow_wait_in_job": allow_wait_in_job}
         options["transaction"] = transaction
