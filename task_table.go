@@ -53,13 +53,14 @@ func (t *taskTable) add(tasks []protocol.Task) error {
 		i := slices.IndexFunc(known, func(other protocol.Task) bool { return other.Name == task.Name })
 		if i < 0 {
 			next.Tasks = append(next.Tasks, task)
-		} else if known[i] != task {
+		} else if known[i].WithoutParameters() != task.WithoutParameters() {
 			return fmt.Errorf("this worker has two tasks named %q with different limits; rename one", task.Name)
 		}
 	}
 	if t.table != nil && len(next.Tasks) == len(known) {
 		return nil
 	}
+	next = next.WithinLimit()
 	if err := next.Validate(); err != nil {
 		return err
 	}

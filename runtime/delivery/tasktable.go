@@ -128,6 +128,7 @@ func (t *taskTable) merge(hasJobs func(name string) bool, hung *hungHandlers) {
 		}
 		next.Tasks = append(next.Tasks, task.Task)
 	}
+	next = next.WithinLimit()
 	if !next.Equal(t.merged) {
 		t.setMerged(next)
 	}
@@ -165,7 +166,7 @@ func (t *taskTable) mergeAnnounced(hung *hungHandlers) map[string]mergedTask {
 		for _, task := range a.table.All() {
 			successor, replaced := current[task.Name]
 			if replaced {
-				kept := protocol.Task{Name: task.Name, OnFailure: cmp.Or(successor.OnFailure, task.OnFailure)}
+				kept := protocol.Task{Name: task.Name, OnFailure: cmp.Or(successor.OnFailure, task.OnFailure), Parameters: successor.Parameters}
 				if task.Concurrency > 0 && task.Per != successor.Per && t.stillRuns(a, task.Name, hung) {
 					kept.Concurrency = task.Concurrency
 					kept.Per = task.Per
@@ -207,13 +208,18 @@ type mergedTask struct {
 	perDiffers bool
 }
 
-// with takes the stricter numbers, and the newer failure task. No worker's option is dropped, because that
-// worker would refuse the task's jobs.
+// with takes the stricter numbers, the newer failure task, and the parameters of both. No worker's option
+// is dropped, because that worker would refuse the task's jobs.
 func (m mergedTask) with(newer protocol.Task) mergedTask {
 	if m.Concurrency == 0 {
 		m.Per = newer.Per
 	} else if newer.Concurrency > 0 && newer.Per != m.Per {
 		m.perDiffers = true
+	}
+	if m.Name == "" {
+		m.Parameters = newer.Parameters
+	} else {
+		m.Parameters = m.Parameters.Union(newer.Parameters)
 	}
 	m.Name = newer.Name
 	m.OnFailure = cmp.Or(newer.OnFailure, m.OnFailure)

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -94,4 +95,26 @@ func TestADeliveryNamesTheOptionsOfItsWorkersOwnTable(t *testing.T) {
 	silent.answer("1", HandlerDone{Outcome: protocol.Delayed, RetryAfter: time.Second})
 	w.advance(2 * time.Second)
 	w.same("applied", []string{silent.starts[0].Applied.String(), silent.starts[1].Applied.String()}, []string{"none", "concurrency,attempts"})
+}
+
+func TestMergedParametersTakeWhatAnyWorkerTakes(t *testing.T) {
+	type parameters = protocol.Parameters
+	current := &parameters{Required: []string{"to", "body"}}
+	for name, c := range map[string]struct{ old, want *parameters }{
+		"equal":              {current, current},
+		"renamed":            {&parameters{Required: []string{"email", "body"}}, &parameters{Required: []string{"body"}, Optional: []string{"email", "to"}}},
+		"open":               {&parameters{Others: true, AnyCase: true}, &parameters{Optional: []string{"to", "body"}, Others: true, AnyCase: true}},
+		"unknown":            {nil, nil},
+		"too large together": {&parameters{Optional: []string{strings.Repeat("x", protocol.MaxTaskTableBytes-60)}}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			old := w.taskWorker("old", protocol.Task{Name: "send", Parameters: c.old})
+			w.producer(10).submit(taskJob("1", "send", "1"))
+			w.taskWorker("new", protocol.Task{Name: "send", Parameters: current})
+			w.same("beside the old worker", w.ctl.DeclaredTasks().Tasks[0].Parameters, c.want)
+			old.beginDrain()
+			w.same("while it drains", w.ctl.DeclaredTasks().Tasks[0].Parameters, current)
+		})
+	}
 }

@@ -25,6 +25,8 @@ type Task struct {
 	OnFailure string `json:"onFailure,omitzero"`
 	// Attempts lowers the flow's limit, also for a job whose worker is lost. With 1, a job starts only once.
 	Attempts int `json:"attempts,omitzero"`
+	// Parameters is nil if the worker does not know them.
+	Parameters *Parameters `json:"parameters,omitzero"`
 }
 
 // Limited reports whether the task has a limit on its starts.
@@ -77,10 +79,11 @@ func ParseTaskTable(text []byte) (*TaskTable, error) {
 	if err := json.Unmarshal(text, &table); err != nil {
 		return nil, fmt.Errorf("%w: the table of tasks: %w", ErrInvalid, err)
 	}
-	if err := table.Validate(); err != nil {
+	fitted := table.WithinLimit() // its own JSON can be longer than the text
+	if err := fitted.Validate(); err != nil {
 		return nil, err
 	}
-	return &table, nil
+	return fitted, nil
 }
 
 var errTaskTableSize = fmt.Errorf("%w: the table of tasks has more than %d KiB; split the app into several flows", ErrInvalid, MaxTaskTableBytes>>10)
@@ -134,7 +137,9 @@ func (t *TaskTable) Equal(other *TaskTable) bool {
 	if t == nil || other == nil {
 		return t == other
 	}
-	return t.Others == other.Others && slices.Equal(t.Tasks, other.Tasks)
+	return t.Others == other.Others && slices.EqualFunc(t.Tasks, other.Tasks, func(a, b Task) bool {
+		return a.WithoutParameters() == b.WithoutParameters() && a.Parameters.equal(b.Parameters)
+	})
 }
 
 // Lacks reports whether it is certain that no worker has a task. That is never so for a nil table.

@@ -35,6 +35,7 @@ func TestBadTaskTablesAreRefusedWithTheCause(t *testing.T) {
 
 func FuzzTaskTable(f *testing.F) {
 	f.Add([]byte(`{"tasks":[{"name":"a","concurrency":1,"per":"x","startsPerSecond":0.5,"onFailure":"b","later":1}],"others":true}`))
+	f.Add([]byte(`{"tasks":[{"name":"a","parameters":{"required":["x"],"optional":[],"others":true,"anyCase":true}},{"name":"b","parameters":{}}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		table, err := protocol.ParseTaskTable(text)
 		if err != nil {

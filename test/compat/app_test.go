@@ -40,7 +40,7 @@ const (
 // nothing, so a job is limited only by a stored table.
 const (
 	limitedTask = "book"
-	taskTable   = `{"tasks":[{"name":"book","concurrency":1,"per":"account","startsPerSecond":50,"onFailure":"mark_failed"},{"name":"mark_failed"}]}`
+	taskTable   = `{"tasks":[{"name":"book","concurrency":1,"per":"account","startsPerSecond":50,"onFailure":"mark_failed"},{"name":"mark_failed","parameters":{"optional":["account"],"others":true}}]}`
 )
 
 // onceTask has one attempt until its job runs, and then two. The job thus keeps the record of its start, and still runs in a sample.
