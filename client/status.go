@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/internal/kube/flowreport"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // statusTimeout is short, because a producer that hangs is a case for the diagnosis.
@@ -31,12 +32,22 @@ const (
 type report flowreport.Status
 
 func (r *report) live() *Live {
-	return &Live{
+	live := &Live{
 		Session: r.Session, Totals: r.Totals, WaitSeconds: r.WaitSeconds, BacklogFull: r.BacklogFull, BlockedKeys: r.BlockedKeys,
 		PendingCallbacks: r.PendingCallbacks, KeepsResults: r.KeepsResults, Workers: r.Workers, Sources: r.Sources, LoweredLimits: r.LoweredLimits,
 		Tasks: r.Tasks, Schedules: r.Schedules, LimitedTasks: r.LimitedTasks, DeclaredTasks: r.DeclaredTasks.Names(),
 		OwedFailureJobs: r.OwedFailureJobs,
 	}
+	for _, task := range r.DeclaredTasks.All() {
+		if task.Parameters == nil {
+			continue
+		}
+		if live.Parameters == nil {
+			live.Parameters = map[string]*protocol.Parameters{}
+		}
+		live.Parameters[task.Name] = task.Parameters
+	}
+	return live
 }
 
 // Flows returns the status of every flow by name, and of each missing flow that a pool names. In a

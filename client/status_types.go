@@ -7,6 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/tasks"
 )
 
@@ -123,6 +124,8 @@ type Live struct {
 	LimitedTasks []LimitedTask `json:"limitedTasks,omitempty"`
 	// DeclaredTasks are the names of the tasks that the workers have announced.
 	DeclaredTasks []string `json:"declaredTasks,omitempty"`
+	// Parameters has those of each task whose workers have all announced them.
+	Parameters map[string]*protocol.Parameters `json:"parameters,omitempty"`
 }
 
 // KnownTasks returns the sorted names of the tasks that the workers have announced, or of which a job has run.

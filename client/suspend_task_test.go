@@ -119,3 +119,10 @@ func TestConcurrentSuspensionsKeepEachOthersNames(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOlderProducerDeclaresNoTasks(t *testing.T) {
+	flow, _ := script(`404 {"type":"x/no-such-path"}`)
+	if table, err := flow.DeclaredTasks(t.Context()); table != nil || err != nil {
+		t.Errorf("got %v, %v; want no table and no error", table, err)
+	}
+}

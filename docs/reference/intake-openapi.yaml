@@ -850,12 +850,7 @@ paths:
                         running: {type: integer, minimum: 0}
                         waiting: {type: integer, minimum: 0, description: 'The due jobs that these limits or the suspension hold back.'}
                         waitsFor: {type: string, description: 'What those jobs wait for, as text for people.'}
-                  declaredTasks:
-                    type: object
-                    description: The tasks that the workers have announced. It is absent until one has.
-                    properties:
-                      tasks: {type: array, items: {type: object, required: [name], properties: {name: {type: string}}}}
-                      others: {type: boolean, description: 'The workers may handle further types too.'}
+                  declaredTasks: {$ref: '#/components/schemas/TaskTable'}
                   schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}
@@ -940,6 +935,24 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/tasks:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: getTasks
+      security: *jobs
+      summary: List the tasks that the workers have announced
+      description: Needs the verb `create` or `get`. Until a worker has announced its tasks, the list is empty and `others` is true.
+      responses:
+        '200':
+          description: The tasks.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TaskTable'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
         '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/dead-letters:
     parameters: [{$ref: '#/components/parameters/Flow'}]
@@ -1860,6 +1873,26 @@ components:
               durationSeconds: {type: number, minimum: 0, description: 'The median of the latest 32 attempts.'}
               waitSeconds: {type: number, minimum: 0, description: 'The median of the latest 32 waits for a first attempt.'}
               running: {type: integer, minimum: 1, description: 'Its jobs among those that the workers list.'}
+    TaskTable:
+      type: object
+      description: The tasks that the workers have announced. A status lacks it until one has.
+      properties:
+        tasks:
+          type: array
+          items:
+            type: object
+            required: [name]
+            properties:
+              name: {type: string}
+              parameters:
+                type: object
+                description: The members that at least one worker takes in a payload. Absent unless every worker of the task has announced them.
+                properties:
+                  required: {type: array, items: {type: string}}
+                  optional: {type: array, items: {type: string}}
+                  others: {type: boolean, description: 'Further names are taken too.'}
+                  anyCase: {type: boolean, description: 'The case of a name is ignored.'}
+        others: {type: boolean, description: 'The workers may handle further types too.'}
     Schedule:
       type: object
       required: [name, when]

@@ -19,6 +19,9 @@ type tableKeeper struct {
 	changed chan struct{}
 }
 
+// DeclaredTasks is Stats().DeclaredTasks, without the cost of the other figures.
+func (p *Producer) DeclaredTasks() *protocol.TaskTable { return p.table.latest.Load() }
+
 // read returns nil if the table is absent. A damaged one cannot be waited for, because only a worker
 // can announce it again, and no worker registers before the load has ended.
 func (k *tableKeeper) read(ctx context.Context) (*protocol.TaskTable, error) {

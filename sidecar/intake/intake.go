@@ -162,6 +162,7 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 	route("POST /v1/flows/{flow}/jobs", i.submit, transport.VerbCreate)
 	route("GET /v1/flows/{flow}/jobs/{id}", i.onJobs(i.lookUp), jobs.ToLookUp...)
 	route("GET /v1/flows/{flow}/capabilities", i.onJobs(showCapabilities), jobs.ToGetCapabilities...)
+	route("GET /v1/flows/{flow}/tasks", i.onJobs(showTasks), jobs.ToGetCapabilities...)
 	route("GET /v1/flows/{flow}/jobs", i.onJobs(listJobs), jobs.ToList...)
 	route("GET /v1/flows/{flow}/search", i.onJobs(i.searchJobs), jobs.ToReadPayload...)
 	route("GET /v1/flows/{flow}/arguments", i.onJobs(listArguments), jobs.ToList...)

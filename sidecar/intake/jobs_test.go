@@ -115,6 +115,7 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 	h := wrap(w.server.Config.Handler)
 	result := play(t, h, []step{
 		{"admin", "GET capabilities", 200, `"scheduling"`},
+		{"alice", "GET tasks", 200, `{"tasks":[],"others":true}`},
 		{"admin", later + "a Workpulling-Key:t1 Workpulling-Priority:low one", 201, ""},
 		{"admin", later + "b Workpulling-Key:t1 two", 201, ""},
 		{"admin", later + "c Workpulling-Key:t2 three", 201, ""},

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/jobs"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -98,6 +99,15 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	}
 	slices.SortFunc(view.Workers, func(a, b jobjson.Worker) int { return cmp.Or(cmp.Compare(a.Pool, b.Pool), cmp.Compare(a.Name, b.Name)) })
 	writeJSON(w, http.StatusOK, typeJSON, view)
+	return nil
+}
+
+// showTasks answers with the part of the status that a submitter may read too.
+func showTasks(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	if _, err := s.Capabilities(r.Context()); err != nil { // the stored table is not loaded yet
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, cmp.Or(s.Producer.DeclaredTasks(), &protocol.TaskTable{Tasks: []protocol.Task{}, Others: true}))
 	return nil
 }
 
