@@ -157,7 +157,7 @@ func Tasks(tasks ...AnyTask) Handler {
 			panic(fmt.Sprintf("workpulling: task %q has the failure task %q; pass that to Tasks too", task.Name, task.OnFailure))
 		}
 	}
-	if err := (&protocol.TaskTable{Tasks: set.declared, Others: true}).Validate(); err != nil {
+	if err := (&protocol.TaskTable{Tasks: set.declared, Others: true}).WithinLimit().Validate(); err != nil {
 		panic("workpulling: " + err.Error())
 	}
 	return set.handle

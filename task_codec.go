@@ -89,7 +89,13 @@ func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, 
 	if roundsInteger[In](payload) {
 		return in, Reject(fmt.Errorf("the input of task %q does not fit %T: %w", t.name, in, errRoundedInteger))
 	}
-	err = jsonv2.Unmarshal(payload, &in, json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
+	in, err = unmarshalInput[In](payload)
+	var advice string
+	if err != nil {
+		var converted []byte
+		converted, advice = convertCells(reflect.TypeFor[In](), payload)
+		in, err = unmarshalInput[In](converted)
+	}
 	if err == nil {
 		return in, t.checkPer(payload, in)
 	}
@@ -98,7 +104,12 @@ func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, 
 	if strings.HasPrefix(err.Error(), "json: unknown field ") { // encoding/json has no type for it
 		return in, awaitRollout(fmt.Sprintf("task %q of this worker lacks a field of the input", t.name))
 	}
-	return in, Reject(fmt.Errorf("the input of task %q does not fit %T", t.name, in))
+	return in, Reject(fmt.Errorf("the input of task %q does not fit %T%s", t.name, in, advice))
+}
+
+func unmarshalInput[In any](payload []byte) (in In, err error) {
+	err = jsonv2.Unmarshal(payload, &in, json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
+	return in, err
 }
 
 func setTaskResult[Out any](ctx context.Context, out Out) error {

@@ -22,6 +22,7 @@ func declare[In any](name string, o TaskOptions) (protocol.Task, error) {
 		task.StartsPerSecond = rate
 	}
 	input := reflect.TypeFor[In]()
+	task.Parameters = parametersOf(input)
 	if o.Per != "" && !hasMember[In](o.Per) {
 		return task, fmt.Errorf("task %q has Per %q, but its input %v has no such member; use the JSON name of one of its fields", name, o.Per, input)
 	}
