@@ -126,24 +126,34 @@ def test_the_argument_of_per_is_always_sent():
     assert [job.payload for job in jobs.submitted] == [{"account": 7}, {"cents": 1, "account": 7}, {"account": 8}]
 
 
+def test_parameters_give_way_to_many_tasks(sidecar):
+    app, names = App("f"), [f"task{i}" for i in range(1000)]
+    for name in names:
+        app.task(book, name=name)
+    sidecar.answers += [TAKEN]
+    start(app)
+    assert json.loads(sidecar.bodies[0])["tasks"] == [{"name": name} for name in names]
+
+
 def test_all_tasks_are_announced_after_startup_and_after_a_change(sidecar):
     app = App("f", startup=lambda: app.task(lambda: 1, name="locate", rate="30/m"))
     app.task(book, concurrency=1, per="account", on_failure=app.task(book, name="mark"))
     sidecar.answers += [TAKEN] * 3
     start(app)
-    app.task(lambda: 1, name="late")
+    app.task(lambda **_: 1, name="late")
     assert [post(app, headers=JOB | {"ce-type": "late"}).status_code for _ in range(2)] == [200, 200]
     start(worker(lambda _: None))
 
+    of_book = {"required": ["account"], "optional": ["cents"]}
     tasks = [
-        {"name": "mark"},
-        {"name": "book", "concurrency": 1, "per": "account", "onFailure": "mark"},
-        {"name": "locate", "startsPerSecond": 0.5},
+        {"name": "mark", "parameters": of_book},
+        {"name": "book", "concurrency": 1, "per": "account", "onFailure": "mark", "parameters": of_book},
+        {"name": "locate", "startsPerSecond": 0.5, "parameters": {}},
     ]
     assert sidecar.paths == ["/tasks"] * 3
     assert list(map(json.loads, sidecar.bodies)) == [
         {"tasks": tasks, "others": False},
-        {"tasks": [*tasks, {"name": "late"}], "others": False},
+        {"tasks": [*tasks, {"name": "late", "parameters": {"others": True}}], "others": False},
         {"tasks": [], "others": True},
     ]
 
@@ -159,7 +169,10 @@ def test_an_app_without_a_socket_announces_at_its_first_job(monkeypatch, tmp_pat
         headers = JOB | {"ce-type": "plain", "workpulling-job-url": f"{attempt.url}/job"}
         assert [post(app, headers=headers).status_code for _ in range(2)] == [200, 200]
     assert attempt.paths == ["/job/tasks"]
-    assert json.loads(attempt.bodies[0])["tasks"] == [{"name": "plain"}, {"name": "book", "concurrency": 1}]
+    assert json.loads(attempt.bodies[0])["tasks"] == [
+        {"name": "plain", "parameters": {}},
+        {"name": "book", "concurrency": 1, "parameters": {"required": ["account"], "optional": ["cents"]}},
+    ]
 
 
 def test_only_a_refusal_stops_the_start(sidecar, caplog):
@@ -196,7 +209,7 @@ def test_a_task_with_one_attempt_runs_only_if_its_start_is_recorded_or_cannot_be
     with intake(TAKEN, *[(200, {}, "{}")] * 3) as attempt:
         job = JOB | {"ce-type": "a", "workpulling-job-url": f"{attempt.url}/job"}
         assert post(app, headers=job | {"x-workpulling-applied": "none"}).status_code == 503
-        assert json.loads(attempt.bodies[0])["tasks"] == [{"name": "a", "attempts": 1}]
+        assert json.loads(attempt.bodies[0])["tasks"] == [{"name": "a", "attempts": 1, "parameters": {}}]
         assert post(app, headers=job | {"x-workpulling-applied": "attempts"}).status_code == 204
         assert not caplog.messages
         assert [post(app, headers=job).status_code for _ in range(2)] == [204, 204]

@@ -537,13 +537,20 @@ def test_a_wrong_annotation_stops_the_start():
         (int | float, "45", 45),
         (str, "007", "007"),
         (int | str, "7", "7"),
-        *((int, text, Reject) for text in ["007", "", " 1", "1\n", "1.0", "1_000", "+1", "\u0663", "9" * 5000]),
+        *((int, text, Reject) for text in ["007", "", " 1", "1\n", "1.000", "1_000", "+1", "\u0663", "9" * 5000]),
         *((float, text, Reject) for text in ["nan", "inf", "1e999", "1,5", "01.5"]),
+        (int, "3.0", 3),
+        (int, "3.5", Reject),
+        (int | float, "3.0", 3.0),
+        (bool, "true", True),
+        (bool | None, "FALSE", False),
+        (int | None, "", None),
+        (str | None, "", ""),
         (bool, "1", Reject),
         (list[int], "1", Reject),
     ],
 )
-def test_only_the_worker_converts_text_that_is_plainly_a_number(annotation, text, want):
+def test_only_the_worker_converts_a_cell(annotation, text, want):
     def function(value: annotation) -> None: ...
 
     task, body = App("shop").task(function), json.dumps({"value": text}).encode()

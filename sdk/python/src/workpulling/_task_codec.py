@@ -12,6 +12,7 @@ from ._job import Job, log
 from ._losses import loss
 from ._per_value import ABSENT, per_value
 from ._signature import resolve, signature_of
+from ._task_table import Parameters
 from ._values import Converter, difference
 
 _RESULT = "return"  # no parameter can have this name
@@ -103,10 +104,19 @@ class TaskCodec:
         self._signature.bind(*range(count))
         self.converters()
 
-    def _load(self, name: str, value: object) -> object:
+    def parameters(self) -> Parameters:
+        optional = tuple(name for name in self._named if name not in self._required)
+        return Parameters(tuple(self._required), optional, others=self._rest is not None)
+
+    def _load(self, name: str, value: object, *, as_cell: bool = False) -> object:
         if value is None and name in self._named and self._named[name].default is None:  # as in size: int = None
             return None
-        return self._converter(name).load(value, name)
+        converter = self._converter(name)
+        return converter.load_argument(value, name) if as_cell else converter.load(value, name)
+
+    def _is_left_empty(self, name: str, value: object) -> bool:
+        """Reports whether the value is an empty cell that stands for a default."""
+        return value == "" and name not in self._required and not self._converter(name).fits(value)
 
     def _converter(self, name: str) -> Converter:
         return self.converters()[name if name in self._named else self._rest or name]
@@ -148,7 +158,9 @@ class TaskCodec:
             raise TypeError(f"the job lacks the argument {missing[0]} of task {self.name}")
         try:
             arguments = {
-                name: self._load(name, self._converter(name).number_from_text(value)) for name, value in payload.items()
+                name: self._load(name, value, as_cell=True)
+                for name, value in payload.items()
+                if not self._is_left_empty(name, value)
             }
             misses_lock = self._per is not None and self._misses_lock(self._per, arguments, per_value(body, self._per))
         except (ValueError, RecursionError) as error:

@@ -23,6 +23,7 @@ OPTIONS = ("concurrency", "startsPerSecond", "onFailure", "attempts")
 
 _POD_SOCKET = "/var/run/workpulling/drain.sock"
 _ANSWER_SECONDS = 5
+_MAX_TABLE_BYTES = 64 << 10
 _MAX_COUNT = 2**31 - 1
 _RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?)/(s|sec|second|m|min|minute|h|hour|d|day)")
 _SECONDS_BY_INITIAL = {"s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -33,14 +34,23 @@ _MAY_REPEAT = (
 )
 
 
+class Parameters(NamedTuple):
+    """The names that a task takes. The CLI and the console check jobs against them."""
+
+    required: tuple[str, ...]
+    optional: tuple[str, ...]
+    others: bool
+
+
 class Declaration(NamedTuple):
-    """The options of a task that only the producer can carry out."""
+    """The options of a task that only the producer can carry out, and the task's parameters."""
 
     concurrency: int | None = None
     per: str | None = None
     starts_per_second: float | None = None
     on_failure: str | None = None
     attempts: int | None = None
+    parameters: Parameters | None = None
 
     @property
     def needs_producer(self) -> bool:
@@ -56,8 +66,21 @@ class Declaration(NamedTuple):
         return set(itertools.compress(OPTIONS, declared)) <= set(headers[APPLIED].split(","))
 
     def entry(self, name: str) -> dict[str, object]:
-        members = zip(("concurrency", "per", "startsPerSecond", "onFailure", "attempts"), self, strict=True)
-        return {"name": name} | {member: value for member, value in members if value is not None}
+        names = ("concurrency", "per", "startsPerSecond", "onFailure", "attempts", "parameters")
+        members: dict[str, object] = dict(zip(names, self, strict=True))
+        if self.parameters is not None:
+            members["parameters"] = {member: value for member, value in self.parameters._asdict().items() if value}
+        return {"name": name} | {member: value for member, value in members.items() if value is not None}
+
+
+def table_of(tasks: dict[str, Declaration] | None) -> bytes:
+    """Leaves the parameters out of a table that they would make too large."""
+    entries = [declaration.entry(name) for name, declaration in (tasks or {}).items()]
+    table = {"tasks": entries, "others": tasks is None}
+    if len(to_json(table)) > _MAX_TABLE_BYTES:
+        for entry in entries:
+            entry.pop("parameters", None)
+    return to_json(table)
 
 
 def with_doubt(reason: str, headers: Mapping[str, str]) -> str:
@@ -125,9 +148,7 @@ class Announcer:
     def _send(self, url: str, socket: str | None = None) -> bool:
         """Returns whether the sidecar has the table."""
         self.is_due = False
-        tasks = self._tasks()
-        entries = [declaration.entry(name) for name, declaration in (tasks or {}).items()]
-        table = to_json({"tasks": entries, "others": tasks is None})
+        table = table_of(self._tasks())
         try:
             with contextlib.closing(ConnectionPool(url, socket)) as pool:
                 status, body, _ = pool.send(Request("PUT", "tasks", {"Content-Type": JSON}, table, _ANSWER_SECONDS))

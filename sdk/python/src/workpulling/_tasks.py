@@ -465,7 +465,8 @@ class App(_Service):
                 raise self._delay(str(error), Delay) from None
 
         process = process_of(function, lambda arguments, _: functools.partial(function, **arguments), self._around)
-        self._routes[name] = Route(decode, process, task._codec.dump_result, limits, declaration)
+        announced = declaration._replace(parameters=task._codec.parameters())
+        self._routes[name] = Route(decode, process, task._codec.dump_result, limits, announced)
         self._codecs[name] = task._codec
         if transactional is not None:
             self.client._outbox.transactional[name] = bool(transactional)

@@ -6,22 +6,18 @@ import datetime
 import decimal
 import inspect
 import json
-import math
 import numbers
-import re
 import types
 import typing
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from typing import Any
 
 from . import _codec
+from ._cells import CellReader
 from ._losses import is_model, member_path
 
 _SCALARS = (str, int, float, bool, types.NoneType)
 _JSON_TYPES = (*_SCALARS, list, tuple, dict)
-# As in JSON. int and float would also take "007", "1_000", "nan" and the digits of other scripts.
-_INTEGER = re.compile(r"-?(0|[1-9][0-9]*)")
-_NUMBER = re.compile(_INTEGER.pattern + r"(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 
 
 def difference(sent: Any, arrived: Any, path: str, *, as_declared: bool = False) -> str | None:
@@ -140,6 +136,7 @@ class Converter:
     def __init__(self, annotation: Any, path: str) -> None:
         self.annotation = annotation
         self.is_open = _is_open(annotation)
+        self._cells = CellReader(annotation)
         self._name = annotation.__name__ if isinstance(annotation, type) else str(annotation)
         if typing.get_origin(annotation) in (Iterable, Collection):  # Pydantic would make an iterator, or refuse it
             annotation = types.GenericAlias(list, typing.get_args(annotation))
@@ -166,17 +163,27 @@ class Converter:
             return value
         return self._adapter.dump_python([value], **self._dump_options)[0]
 
-    def number_from_text(self, value: object) -> object:
-        """Converts text that is plainly a number, such as a CSV cell, if the annotation takes only the number."""
-        if not isinstance(value, str) or self._check is None or self._check(value):
-            return value
-        is_union = typing.get_origin(self.annotation) in (typing.Union, types.UnionType)
-        kinds = typing.get_args(self.annotation) if is_union else (self.annotation,)
-        if int in kinds and _INTEGER.fullmatch(value):
-            return int(value)
-        if float in kinds and _NUMBER.fullmatch(value) and math.isfinite(float(value)):
-            return float(value)
-        return value
+    def fits(self, value: object) -> bool:
+        try:
+            self.load(value, "")
+        except ValueError:
+            return False
+        return True
+
+    def load_argument(self, value: object, path: str) -> object:
+        """Is load, but reads a text that does not fit as a cell, and says what would fit."""
+        fault = f"{path} is a number that can stand for several dates"
+        is_false_date = self._cells.is_false_date(value)
+        if not is_false_date:
+            try:
+                return self.load(value, path)
+            except ValueError as error:
+                if not isinstance(value, str):
+                    raise
+                fault = str(error)
+        if isinstance(value, str) and (read := self._cells.read(value)) is not value:
+            return self.load(read, path)
+        raise ValueError(fault + self._cells.advice())
 
     def load(self, value: object, path: str) -> object:
         """Takes what json.loads has read, and raises ValueError if it does not fit."""
