@@ -9,6 +9,7 @@ import {
   submitBatch,
 } from "./batch.js";
 import { batchItems, memberOutcome } from "./batch-results.js";
+import { readingCells } from "./cells.js";
 import {
   Client,
   CLIENT_OPTIONS,
@@ -231,14 +232,15 @@ export class App implements Worker {
         `task ${name} needs a function of one input; pass an object, and call currentJob() for the job`,
       );
     }
+    const reader = schema && readingCells(schema);
     this.#routes.set(name, {
       limits: limitsOf(name, options),
       declaration: { ...declarationOf(name, options), onFailure: this.#failureTaskOf(name, options) },
       typed: true,
       process: async (content, job) => {
         const given = job.headers["content-type"] === NO_INPUT.contentType ? undefined : content;
-        const input = await decodePayload(given, { schema, as: "json" });
-        if (schema && per !== undefined) await checkLock(name, content, input, schema, per);
+        const input = await decodePayload(given, { schema: reader, as: "json" });
+        if (reader && per !== undefined) await checkLock(name, content, input, reader, per);
         return handler(input);
       },
     });

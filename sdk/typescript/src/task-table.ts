@@ -10,13 +10,21 @@ const LIMITED = "workpulling-limited";
 export const APPLIED = "x-workpulling-applied";
 export const OPTIONS = ["concurrency", "startsPerSecond", "onFailure", "attempts"] as const;
 
-/** The options of a task that only the producer can carry out. */
+/** The options of a task that only the producer can carry out, and the task's parameters. */
 export interface Declaration {
   concurrency?: number;
   per?: string;
   startsPerSecond?: number;
   onFailure?: string;
   attempts?: number;
+  parameters?: Parameters;
+}
+
+/** The members that a task's input can have. The CLI and the console check jobs against them. */
+interface Parameters {
+  required: string[];
+  optional: string[];
+  others: boolean;
 }
 
 export interface TaskTable {
@@ -26,6 +34,7 @@ export interface TaskTable {
 }
 
 const ANSWER_SECONDS = 5;
+const MAX_TABLE_BYTES = 64 * 1024;
 const MAX_COUNT = 2 ** 31 - 1;
 const RATE = /^(\d+(?:\.\d+)?)\/(s|sec|second|m|min|minute|h|hour|d|day)$/;
 const SECONDS_BY_INITIAL: Partial<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86400 };
@@ -74,7 +83,26 @@ export function declarationOf(
     per,
     startsPerSecond: rate === undefined ? undefined : startsPerSecond(task, rate),
     attempts: attempts && Math.min(attempts, MAX_COUNT),
+    parameters: parametersOf(shapeOf(schema, { lenient: true })),
   };
+}
+
+function parametersOf({ type, properties, required = [], ...shape }: Shape): Parameters | undefined {
+  if (type !== "object" || !properties) return undefined;
+  const names = Object.keys(properties);
+  const isRequired = (name: string): boolean => required.includes(name) && properties[name]?.default === undefined;
+  return {
+    required: names.filter(isRequired),
+    optional: names.filter((name) => !isRequired(name)),
+    others: shape.additionalProperties !== false || "patternProperties" in shape,
+  };
+}
+
+/** Leaves the parameters out of a table that they would make too large. */
+function tableText({ tasks, others }: TaskTable): string {
+  const text = JSON.stringify({ tasks, others });
+  if (Buffer.byteLength(text) <= MAX_TABLE_BYTES) return text;
+  return JSON.stringify({ tasks: tasks.map((task) => ({ ...task, parameters: undefined })), others });
 }
 
 export function startsPerSecond(task: string, rate: unknown): number {
@@ -93,19 +121,26 @@ export function checkFailureSchema(task: string, schema?: StandardSchema, ofFail
   throw new TypeError(`the failure task of ${task} receives that task's input, so make its member ${missing} optional`);
 }
 
-/** The top of a JSON Schema. */
-interface Shape {
+/** A part of a JSON Schema. */
+export interface Shape {
   type?: unknown;
-  properties?: object;
+  format?: unknown;
+  default?: unknown;
+  anyOf?: Shape[];
+  properties?: Partial<Record<string, Shape>>;
   required?: string[];
   additionalProperties?: unknown;
 }
 
-/** Is empty unless the schema can describe itself, by the standard's optional part for JSON Schema. */
-function shapeOf(schema?: StandardSchema): Shape {
+/**
+ * Is empty unless the schema can describe itself, by the standard's optional part for JSON Schema.
+ * lenient asks Zod to describe an object even if a member has a type that JSON lacks.
+ */
+export function shapeOf(schema?: StandardSchema, { lenient = false } = {}): Shape {
   const standard = schema?.["~standard"] as { jsonSchema?: { input(options: object): Shape } } | undefined;
   try {
-    return standard?.jsonSchema?.input({ target: "draft-2020-12" }) ?? {};
+    const libraryOptions = lenient ? { unrepresentable: "any" } : undefined;
+    return standard?.jsonSchema?.input({ target: "draft-2020-12", libraryOptions }) ?? {};
   } catch {
     return {}; // it has a type that JSON lacks
   }
@@ -156,7 +191,7 @@ export class Announcer {
   /** Returns whether the sidecar has the table. */
   async #send(url: string, socket?: string): Promise<boolean> {
     this.isDue = false;
-    const table = JSON.stringify(this.table());
+    const table = tableText(this.table());
     const answer = await putToSidecar(`${url}/tasks`, socket, table, ANSWER_SECONDS).catch(asError);
     if (!("status" in answer)) return this.#failed(answer.message);
     if (answer.status === 400) {

@@ -113,6 +113,21 @@ test("a schema's default for per is sent", async () => {
   );
 });
 
+test("parameters give way to many tasks", async (t) => {
+  const tables = await sidecar(t);
+  const schema = z.object({ account: z.number() });
+  const names = Array.from({ length: 1000 }, (_, i) => `task${i}`);
+  for (const count of [1, names.length]) {
+    const app = new App("f");
+    for (const name of names.slice(0, count)) app.task(name, () => 1, { schema });
+    await app.start();
+  }
+  assert.deepEqual(tables, [
+    { tasks: [{ name: "task0", parameters: { required: ["account"], optional: [], others: true } }], others: false },
+    { tasks: names.map((name) => ({ name })), others: false },
+  ]);
+});
+
 test("all tasks are announced after startup, and after a change", async (t) => {
   const tables = await sidecar(t);
   const app: App = new App("f", { startup: () => app.task("locate", () => 1, { rate: "30/m" }) });
