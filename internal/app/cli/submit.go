@@ -27,6 +27,7 @@ type submitFlags struct {
 	output                     output
 	lines, csv, wait, quiet    bool
 	replace, resume, noBatch   bool
+	noCheck                    bool
 	batchID, source, outputDir string
 	eventType, id              string
 
@@ -48,6 +49,9 @@ A job's id is the batch id and the row's position. The batch id is the file's di
 random value that is printed. Submitting an unfinished batch again resumes it: rows that have succeeded
 are skipped. Once a batch is complete or idle, they run again after the flow's deduplication window, unless
 you add --resume. A bad row is reported and skipped, and makes the exit code 1.
+
+With --type, columns are matched to the task's parameters, if its workers have announced them. If the
+columns of a file do not fit, the command stops before it stores a job.
 
 The jobs form a batch, which "workpulling batches" follows, cancels and retries.`,
 		Example: `  workpulling submit orders --csv orders.csv --id-field order --key-field customer -n shop
@@ -103,6 +107,7 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 	flags.StringVar(&f.read.IDField, "id-field", "", "take each job's id from this `field` instead of the row's position")
 	flags.StringVar(&f.read.PayloadField, "payload-field", "", "submit this `field` of each JSON line instead of the line")
 	flags.StringVar(&f.eventType, "type", "", "the jobs' event type, such as the `name` of a task")
+	flags.BoolVar(&f.noCheck, "no-check", false, "submit jobs that fit no announced task, for a worker that is not deployed yet")
 	flags.BoolVar(&f.replace, "replace", false, "replace a job with the same id that waits, was cancelled or is a dead letter")
 	flags.BoolVar(&f.resume, "resume", false, "skip the rows that have succeeded, however long ago")
 	flags.StringVar(&f.source, "source", "", "the `scope` of the ids, for sharing them with other people (default: your user name)")
@@ -140,6 +145,8 @@ func (f *submitFlags) parse(cmd *cobra.Command) error {
 		return usagef("--resume and --no-batch exclude each other")
 	case given("output-dir") && !f.wait:
 		return usagef("--output-dir needs --wait")
+	case f.noCheck && !given("type"):
+		return usagef("--no-check needs --type")
 	case given("key") && given("key-field"):
 		return usagef("--key and --key-field exclude each other")
 	case !f.lines && !f.csv && (given("id-field") || given("key-field") || given("encoding")):
@@ -213,7 +220,11 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 	if err := f.checkResultsAreKept(ctx, flow, report); err != nil {
 		return err
 	}
-	reader := newInputReader(f, cmd.InOrStdin(), inputs, report)
+	task, err := f.findTask(ctx, flow, report)
+	if err != nil {
+		return err
+	}
+	reader := newInputReader(f, cmd.InOrStdin(), inputs, report, task)
 	batch := reader.batchName(ctx)
 	report.batch = batch
 	if f.replacesByDigest() {

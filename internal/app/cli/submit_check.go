@@ -45,7 +45,7 @@ func (f *submitFlags) checkResultsAreKept(ctx context.Context, flow *client.Flow
 	if !writesResults {
 		return nil
 	}
-	for start := time.Now(); ; {
+	return awaitProducer(ctx, report, func() error {
 		// The producer answers this before it looks for the job, so a submitter's rights suffice.
 		_, err := flow.Result(ctx, randomBatchID())
 		refusal, _ := errors.AsType[*client.Error](err)
@@ -54,7 +54,16 @@ func (f *submitFlags) checkResultsAreKept(ctx context.Context, flow *client.Flow
 			return errors.New("nothing was submitted, because the flow keeps no results; set spec.results, or use --wait without -o csv and --output-dir")
 		case !errors.Is(err, client.ErrUnavailable):
 			return nil // the submission reports any other fault
-		case time.Since(start) >= waitOutageTimeout:
+		}
+		return err
+	})
+}
+
+// awaitProducer repeats a request while the producer is unavailable, as the submission itself would.
+func awaitProducer(ctx context.Context, report *submitReport, request func() error) error {
+	for start := time.Now(); ; {
+		err := request()
+		if !errors.Is(err, client.ErrUnavailable) || time.Since(start) >= waitOutageTimeout {
 			return err
 		}
 		report.waiting(err)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
+	"github.com/workpulling/workpulling/internal/app/taskcheck"
 	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/jobjson"
@@ -104,6 +105,7 @@ type inputReader struct {
 	stdin  io.Reader
 	inputs []*input
 	report *submitReport
+	task   taskcheck.Task
 	// batchID is given or random. If it is empty, each file has its digest.
 	batchID string
 	// uses counts the inputs of each batch id.
@@ -115,8 +117,8 @@ type inputReader struct {
 	textWarning sync.Once
 }
 
-func newInputReader(flags *submitFlags, stdin io.Reader, inputs []*input, report *submitReport) *inputReader {
-	r := &inputReader{flags: flags, stdin: stdin, inputs: inputs, report: report, batchID: flags.batchID, uses: map[string]int{}}
+func newInputReader(flags *submitFlags, stdin io.Reader, inputs []*input, report *submitReport, task taskcheck.Task) *inputReader {
+	r := &inputReader{flags: flags, stdin: stdin, inputs: inputs, report: report, task: task, batchID: flags.batchID, uses: map[string]int{}}
 	if flags.replace && flags.read.IDField != "" {
 		r.fieldIDs = map[[16]byte]struct{}{}
 	}
@@ -165,6 +167,10 @@ func (r *inputReader) batchName(ctx context.Context) string {
 func (r *inputReader) jobs(ctx context.Context) iter.Seq[client.Submission] {
 	return func(yield func(client.Submission) bool) {
 		r.findColumns()
+		if err := r.checkHeaders(); err != nil {
+			r.report.stop(err)
+			return
+		}
 		for _, in := range r.inputs {
 			if ctx.Err() != nil || !r.read(ctx, in, yield) {
 				return
@@ -220,6 +226,10 @@ func (r *inputReader) read(ctx context.Context, in *input, yield func(client.Sub
 	defer content.Close()
 	empty := true
 	for row := range r.split(in, io.TeeReader(content, &r.report.bytesRead), r.report.notef) {
+		if err := r.headerMisfit(in, row); err != nil {
+			r.report.stop(err)
+			return false
+		}
 		empty, in.positions = false, max(in.positions, row.Position)
 		job := r.report.add(submittedJob{File: in.name(), Line: row.Line, restUnread: row.RestUnread}, r.cells(in, row))
 		if row.Position > 0 || row.RestUnread {
@@ -380,16 +390,16 @@ func (r *inputReader) split(in *input, content io.Reader, notef func(string, ...
 		options.OnHeader = func(line int, names []string) {
 			notef("%s: the header in line %d has the columns %s.", in.name(), line, textenc.Shorten(fmt.Sprintf("%q", names)))
 		}
-		return rows.CSV(content, options)
+		return r.fitted(rows.CSV(content, options))
 	case r.flags.lines:
 		if isJSONLines {
 			options.ContentType = cmp.Or(options.ContentType, "application/json")
 		}
-		return rows.Lines(content, options)
+		return r.fitted(rows.Lines(content, options))
 	case len(r.inputs) == 1 && (isJSONLines || extension == ".csv" || extension == ".tsv"):
 		notef("%s becomes one job. For a job for each row, add --csv or --lines.", in.name())
 	}
-	return slices.Values([]rows.Row{wholeFile(content, options)})
+	return r.fitted(slices.Values([]rows.Row{wholeFile(content, options)}))
 }
 
 var errFileTooLarge = fmt.Errorf("%w; use --lines or --csv for one job per row, or store it elsewhere and submit a reference", rows.ErrTooLarge)
