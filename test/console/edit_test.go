@@ -3,6 +3,7 @@
 package console
 
 import (
+	"crypto/rand"
 	"io"
 	"net/http"
 	"net/url"
@@ -155,4 +156,35 @@ func TestSubmitATaskAndRunItAgain(t *testing.T) {
 	b.sees("#job-2 .task", "mail")
 	b.click("#job-1 summary")
 	b.sees("#job-1 pre", "to ana")
+}
+
+func TestFormsCheckTheParametersOfATask(t *testing.T) {
+	r := startRun(t, keepResults+", history: {inputs: Enabled}")
+	const table = `{"tasks":[{"name":"mail","parameters":{"required":["to"]}}]}`
+	r.Eventually(func() (string, error) { // until a job has reached each worker
+		r.submit(job{ID: rand.Text(), Payload: []byte("announce " + table)})
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/flows/orders/tasks", nil)
+		return send(r.intake, request)
+	}).Should(MatchJSON(table))
+	r.Eventually(r.view).WithArguments("/flows/orders/submit").Should(ContainSubstring("data-parameters"))
+	b := openBrowser(t, r.origin+"/flows/orders/submit#token="+r.token)
+	b.expected = []string{"status of 400"}
+	b.click("#payload")
+	b.press(`{"To": "ana"}`)
+	b.click("#submit button")
+	b.sees(".toast.Error", `fill in Task; the workers have "mail"`)
+	b.click("#task")
+	b.press("mail" + kb.Tab)
+	b.sees("#task-parameters", `It takes "to".`)
+	b.click("#submit button")
+	b.sees("[id^=result-] pre", `"to": "ana"`)
+
+	b.click("#run-again")
+	b.sees("#resubmit", "runs again as the new job")
+	b.typeAt("2", "4", "email")
+	b.click("#resubmit button")
+	b.sees(".toast.Error", `task "mail" needs "to", and has no parameter for "email"; it takes "to"`)
+	b.click("[name=no-check]")
+	b.click("#resubmit button")
+	b.sees("[id^=result-] pre", `"email": "ana"`)
 }

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// handle returns the payload with its content type, unless the first word is hold, reject or fail.
+// handle returns the payload with its content type, unless the first word is hold, announce, reject or fail.
 // The last two succeed once the file "fixed" exists.
 func handle(w http.ResponseWriter, r *http.Request) {
 	payload, _ := io.ReadAll(r.Body)
@@ -47,6 +47,11 @@ func handle(w http.ResponseWriter, r *http.Request) {
 		}
 		awaitCancellation(r.Header.Get("Workpulling-Job-Url"))
 		w.WriteHeader(http.StatusInternalServerError)
+	case word == "announce":
+		request, _ := http.NewRequestWithContext(r.Context(), http.MethodPut, r.Header.Get("Workpulling-Job-Url")+"/tasks", strings.NewReader(rest))
+		if response, err := http.DefaultClient.Do(request); err == nil {
+			response.Body.Close()
+		}
 	case word == "reject" && broken():
 		w.Header().Set("Workpulling-Reason", rest)
 		w.WriteHeader(http.StatusUnprocessableEntity)

@@ -142,6 +142,8 @@ type edits struct {
 	Task     string `json:"task"`
 	Key      string `json:"key"`
 	Priority string `json:"priority"`
+	// NoCheck is a checkbox, and so empty unless it is selected.
+	NoCheck string `json:"no-check"`
 }
 
 func (d draft) apply(e edits) client.Event {
@@ -198,6 +200,11 @@ func resubmit(ctx context.Context, r *http.Request, flow *client.Flow) (outcome,
 	if err := d.checkJSON(event); err != nil {
 		return outcome{}, err
 	}
+	payload, err := fitToTask(ctx, flow, event.Attributes["type"], event.Payload, e.NoCheck != "")
+	if err != nil {
+		return outcome{}, err
+	}
+	event.Payload = payload
 	receipt, err := d.submit(ctx, flow, event)
 	done := outcome{Message: "Replaced the job.", Location: link(r.PathValue("flow"), "job", "id", receipt.ID)}
 	switch {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/jobtext"
+	"github.com/workpulling/workpulling/internal/app/taskcheck"
 	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/runtime/jobjson"
 	"github.com/workpulling/workpulling/runtime/waits"
@@ -31,7 +32,8 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	"failure": jobtext.Failure, "group": jobtext.Group, "warning": jobtext.Warning, "waitsFor": jobtext.WaitsFor,
 	"logGap": jobtext.LogGap, "missingLogs": jobtext.MissingLogs, "toEmpty": jobtext.SecondsToEmpty, "spans": spansOf, "taskLimits": taskLimitsOf,
 	"isFinalStep": waits.IsFinalStep, "waitsForBatch": jobtext.WaitsForBatch, "stepReleased": func() string { return jobtext.StepReleased },
-	"depth": func(n *int64) string { return formatNumber(*n) },
+	"parameters": taskcheck.Describe,
+	"depth":      func(n *int64) string { return formatNumber(*n) },
 	// checksum gives an element an id, by which it keeps the focus when its list changes.
 	"checksum": func(s string) uint32 { return crc32.ChecksumIEEE([]byte(s)) },
 }).ParseFS(templateFiles, "templates/*.html"))

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/taskcheck"
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/base/timetext"
@@ -42,6 +43,10 @@ func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
 	if err := checkJSON(job); err != nil {
 		return outcome{}, err
 	}
+	task := strings.TrimSpace(query.Get("task"))
+	if job.Payload, err = fitToTask(r.Context(), flow, task, job.Payload, query.Has("no-check")); err != nil {
+		return outcome{}, err
+	}
 	var compact bytes.Buffer
 	if appID != "" && job.ContentType == "application/json" && json.Compact(&compact, job.Payload) == nil {
 		job.Payload = compact.Bytes() // the SDKs write no spaces, and a repeat needs equal bytes
@@ -51,7 +56,7 @@ func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
 	defer stop(nil)
 	var receipt client.Receipt
 	_, err = flow.Submit(ctx, slices.Values([]client.Submission{job}), client.SubmitOptions{
-		Type: strings.TrimSpace(query.Get("task")), AppIDs: appID != "", OnReceipt: func(r client.Receipt) { receipt = r }, OnWait: stop,
+		Type: task, AppIDs: appID != "", OnReceipt: func(r client.Receipt) { receipt = r }, OnWait: stop,
 	})
 	switch {
 	case err != nil:
@@ -64,6 +69,30 @@ func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
 		done.Message = "The flow already knows this id, so no job was added."
 	}
 	return done, nil
+}
+
+// fitToTask returns the payload with the names of the task's parameters. Unless noCheck is set, it
+// refuses a job that no worker would take.
+func fitToTask(ctx context.Context, flow *client.Flow, name string, payload []byte, noCheck bool) ([]byte, error) {
+	table, err := flow.DeclaredTasks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name = cmp.Or(name, cloudevents.DefaultType)
+	var fitted []byte
+	task, err := taskcheck.Find(table, name)
+	if err == nil {
+		fitted, err = task.Fit(payload)
+	}
+	switch {
+	case err == nil:
+		return fitted, nil
+	case noCheck:
+		return payload, nil
+	case name == cloudevents.DefaultType && table.Lacks(name):
+		return nil, invalid("nothing was submitted: fill in Task; %s", table.Suggest(name))
+	}
+	return nil, invalid(`nothing was submitted: %v. For a worker that is not deployed yet, select "Do not check the task"`, err)
 }
 
 // checkJSON refuses a payload that only claims to be JSON.

@@ -96,6 +96,12 @@ export function keepOnePayload(changed) {
   if (changed.id === "file" && changed.files.length > 0) document.getElementById("payload").value = "";
 }
 
+/** @param {HTMLInputElement} task */
+export function showParameters(task) {
+  const parameters = [...task.list.options].find((option) => option.value === task.value.trim())?.dataset.parameters;
+  document.getElementById("task-parameters").textContent = parameters ? `It takes ${parameters}.` : "";
+}
+
 /** @param {HTMLFormElement} form */
 export function resubmitJob(form) {
   // Sending a form's data as such would change its line ends.

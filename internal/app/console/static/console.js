@@ -1,6 +1,6 @@
 // Starts the console, and connects clicks, forms and keys to what they do.
 
-import { askAboutFilter, download, keepOnePayload, resubmitJob, runAction, submitJob } from "./actions.js";
+import { askAboutFilter, download, keepOnePayload, resubmitJob, runAction, showParameters, submitJob } from "./actions.js";
 import { drawCharts } from "./charts.js";
 import { navigate, navigateAfresh, poll, redirect, refresh, revisit, togglePause } from "./page.js";
 import { continueSearch, stopSearch } from "./search.js";
@@ -57,7 +57,10 @@ document.addEventListener("click", (event) => {
   }
 });
 
-document.addEventListener("input", (event) => keepOnePayload(event.target));
+document.addEventListener("input", (event) => {
+  keepOnePayload(event.target);
+  if (event.target.id === "task") showParameters(event.target);
+});
 
 document.addEventListener("change", (event) => {
   if (event.target.id === "select-all") selectAll(event.target.checked);
