@@ -1,6 +1,7 @@
 """The names and refusals of a fan-out, in a capture. test_run.py has fan-outs against a real run."""
 
 import asyncio
+import contextvars
 import hashlib
 import json
 import time
@@ -429,3 +430,23 @@ def test_a_batch_that_refuses_members_gets_no_step(request, per_line, problem, i
     with intake(answer) as server, pytest.raises(kind, match=message):
         square_at(server).batch([1], then=total.prepare())
     assert [request["workpulling-fan-out"] for request in server.requests] == ["true"]
+
+
+def test_a_thread_with_the_context_of_an_ended_job_is_outside_every_job():
+    app = App("shop")
+    inherited = []
+
+    @app.task
+    def member(n: int) -> None: ...
+
+    @app.task
+    def first() -> None:
+        inherited.append(contextvars.copy_context())  # as a new thread does on free-threaded Python
+        member.batch([1])
+
+    with capture(app):
+        assert run_job(first, {}).state == "succeeded"
+        with pytest.raises(LookupError):
+            inherited[0].run(current_job)
+        one, other = (inherited[0].run(member.batch, [1]) for _ in range(2))
+    assert one.id != other.id

@@ -17,7 +17,7 @@ from ._codec import JSON
 from ._connection import Steps
 from ._errors import Delay, InvalidRequest, Reject, Unavailable, WorkpullingError
 from ._http import Request, Response
-from ._job import Job, running
+from ._job import Job, running_job
 from ._operations import Flow, JobOptions, checked_text, close_request, option_headers
 from ._task_codec import TaskCodec
 from ._tracing import trace_headers
@@ -83,7 +83,7 @@ def fan_out(
     if resume is not None and not (resume and isinstance(resume, str)):
         raise TypeError("resume takes the name of a batch; pass the batch of the error that the earlier call raised")
 
-    job = running.get()
+    job = running_job()
     prefix = re.sub(r"[^A-Za-z0-9_.]+", "-", name or task.name)[:40]
     suffix = uuid.uuid4().hex if job is None else _digest_in_job(job, task.name, then, name)
     batch = resume or f"{prefix}-{suffix}"
@@ -125,7 +125,7 @@ class _FanOut(BulkSubmission):
         super().__init__(flow, calls, batch, options, task.name, task)
         self._then = then
         self._seen = collections.Counter[str]()
-        self._in_job = running.get() is not None
+        self._in_job = running_job() is not None
         self._deadline = None if timeout is None else time.monotonic() + timeout
         self._give_up_at = math.inf  # the earlier of the deadline and the end of the wait for progress
         self._headers |= {

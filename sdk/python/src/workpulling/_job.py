@@ -61,6 +61,7 @@ class Job:
         self._max_log_bytes = int(headers.get("workpulling-max-log-bytes", 0))
         self._log = JobLog(self.id, headers.get("workpulling-job-url", ""), self._max_log_bytes)
         self._cancelled = self._draining = self._watched = self._ended = self._replaces_worker = False
+        self._is_answered = False  # follows _ended, once the outcome has been logged and reported
         self._cancel_requested = False  # as opposed to an attempt that has lost its job
         self._interrupted = False  # the handler has learnt that it is to stop, so a success may be partial
         self._checkpoint_pending = False
@@ -253,9 +254,15 @@ only_job: list[Job] = []
 """Has the job of a process that runs one at a time, for the threads that the job starts."""
 
 
+def running_job() -> Job | None:
+    """Ignores a job that is over. On free-threaded Python, a pool's thread keeps the context of its first job."""
+    job = running.get()
+    return None if job is None or job._is_answered else job
+
+
 def calling_job() -> Job | None:
     """Returns the unfinished job on whose behalf the caller runs, if that is known."""
-    job = running.get() or next(iter(only_job), None)
+    job = running_job() or next(iter(only_job), None)
     return None if job is None or job._ended else job
 
 
@@ -266,7 +273,7 @@ def is_in_handler() -> bool:
 
 def current_job() -> Job:
     """Returns the job that the calling task or handler runs, or raises LookupError."""
-    if (job := running.get()) is None:
+    if (job := running_job()) is None:
         raise LookupError(
             "no job runs here; submit the task, test it with run_job, or pass the job to a thread that you start"
         )

@@ -27,7 +27,7 @@ from ._connection import Location, Steps
 from ._errors import Delay, Reject, UnknownTask, WorkpullingError
 from ._fan_out import PreparedJob, fan_out
 from ._hooks import Around
-from ._job import DEFAULT_TYPE, Job, log, running
+from ._job import DEFAULT_TYPE, Job, log, running_job
 from ._limits import Duration, limits_of
 from ._main_module import make_importable, other_copies
 from ._map import BatchRun
@@ -324,7 +324,7 @@ class Task(Generic[P, R, Returned]):
 
 
 def _followed_batch() -> str:
-    job = running.get()
+    job = running_job()
     if job is None or "ce-workpullingafter" not in job.headers:
         raise LookupError("no final step of a batch runs here; pass the batch's id to results")
     return unquote(job.headers["ce-workpullingafter"])

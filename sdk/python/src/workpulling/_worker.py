@@ -193,6 +193,7 @@ class _Service(abc.ABC):
                 answer = await self._attempt(body, job)
         finally:
             running.set(None)
+            job._is_answered = True
             job._log.close()
         if job._log.header:
             answer = answer._replace(headers=(*answer.headers, (b"workpulling-log", job._log.header)))
