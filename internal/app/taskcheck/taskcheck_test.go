@@ -1,6 +1,7 @@
 package taskcheck
 
 import (
+	"bytes"
 	"encoding/json"
 	"testing"
 
@@ -99,7 +100,7 @@ func FuzzFitChangesOnlyNames(f *testing.F) {
 				t.Errorf("%q has another value of %q than %q", fitted, name, payload)
 			}
 		}
-		if again, err := task.Fit(fitted); err != nil || string(again) != string(fitted) {
+		if again, err := task.Fit(fitted); err != nil || !bytes.Equal(again, fitted) {
 			t.Errorf("%q fits again as %q: %v", fitted, again, err)
 		}
 	})
