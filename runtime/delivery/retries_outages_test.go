@@ -147,8 +147,9 @@ func TestRetriesBoundTheCostOfAnOutage(t *testing.T) {
 		{course: "10 min", jobs: 10_000, attempts: 20, calls: outageCost{8848, 170_733}},
 		{course: "10 min", jobs: 10_000, attempts: 5, maxMemory: 8 << 20, calls: outageCost{8848, 270_013}},
 		{course: "20 s", jobs: 1000, attempts: 20, calls: outageCost{224, 5015}},
-		{course: "1 h", jobs: 1000, attempts: 1, deadLetters: outageCost{89, 85}, calls: outageCost{90, 86}},
-		{course: "task with one attempt", jobs: 0, attempts: 5, deadLetters: outageCost{89, 85}, calls: outageCost{90, 86}},
+		// With a key, 0.6.0 had 85. The first of twelve simultaneous failures is now sent alone, and frees a slot before the key pauses.
+		{course: "1 h", jobs: 1000, attempts: 1, deadLetters: outageCost{89, 86}, calls: outageCost{90, 87}},
+		{course: "task with one attempt", jobs: 0, attempts: 5, deadLetters: outageCost{89, 86}, calls: outageCost{90, 87}},
 		{course: "a job a minute", jobs: 0, attempts: 5, deadLetters: outageCost{3, 3}, calls: outageCost{628, 626}},
 		{course: "halfway through 2,000 jobs", jobs: 0, attempts: 5, calls: outageCost{12_230, 46_051}},
 		{course: "broken worker afterwards", jobs: 1000, attempts: 5, calls: outageCost{11_310, 45_380}},
