@@ -183,7 +183,10 @@ func (ws *workerStreams) request(now Now, b *binding, m protocol.Request) {
 	b.noteStarted(now, m.StartedSeq)
 	b.report(now, m.Slots)
 	ws.bindings.received(b, m.Slots.ReceivedSeq)
-	b.demand = max(b.demand, m.RequestUpTo)
+	if m.RequestUpTo > b.demand {
+		b.demand = m.RequestUpTo
+		ws.bindings.table.noteDemand(b)
+	}
 	ws.bindings.refresh(now, b)
 	if m.ViaTimeout {
 		if m.ConfirmedSeq < b.watermark() { // it missed what was taken over

@@ -30,6 +30,8 @@ type announcement struct {
 	options  map[string]protocol.Applied // of the tasks that have any
 	bindings int
 	draining []*binding
+	// askedForJobs is kept for the nil table. Until then its apps are starting, and may yet announce one.
+	askedForJobs bool
 }
 
 // outgoingPer is a task whose Per holds only because a draining worker still runs one of its jobs.
@@ -50,6 +52,22 @@ func newAnnouncement(table *protocol.TaskTable) *announcement {
 
 // takesJobs reports whether a worker with the table can be given a job.
 func (a *announcement) takesJobs() bool { return a.bindings > len(a.draining) }
+
+// mayTakeAnyType reports whether jobs that no table names may be handled.
+func (a *announcement) mayTakeAnyType() bool {
+	if a.table == nil {
+		return a.askedForJobs
+	}
+	return a.table.Others
+}
+
+// noteDemand records that a binding has asked for more jobs, which its app does only when it is ready.
+func (t *taskTable) noteDemand(b *binding) {
+	if a := b.tasks; a != nil && a.table == nil && !a.askedForJobs {
+		a.askedForJobs = true
+		t.changed = true
+	}
+}
 
 // announce replaces the table of a binding, and notes whether it drains. The table is nil for a worker
 // that has announced none.
@@ -105,7 +123,7 @@ func (t *taskTable) merge(hasJobs func(name string) bool, hung *hungHandlers) {
 	var announced, others bool
 	for _, a := range t.announcements {
 		announced = announced || a.table != nil
-		others = others || a.table == nil || a.table.Others
+		others = others || a.mayTakeAnyType()
 	}
 	if !announced && (t.merged == nil || !others) {
 		return

@@ -118,3 +118,20 @@ func TestMergedParametersTakeWhatAnyWorkerTakes(t *testing.T) {
 		})
 	}
 }
+
+func TestAStartingWorkerLeavesTheTableAsItIs(t *testing.T) {
+	w := newWorld(t, nil)
+	send := protocol.Task{Name: "send", Parameters: &protocol.Parameters{Required: []string{"to"}}}
+	w.taskWorker("gone", send).kill()
+	w.advance(time.Minute)
+
+	starting := &testWorker{w: w, name: "new", inc: protocol.Incarnation{PodUID: "new", BootNonce: "1"}, running: map[string]StartHandler{}}
+	starting.cons = NewConsumer(DefaultConsumerConfig(), starting.inc, w.rnd)
+	w.workers = append(w.workers, starting)
+	starting.connect()
+	w.same("while its app starts", w.ctl.DeclaredTasks(), &protocol.TaskTable{Tasks: []protocol.Task{send}})
+
+	starting.step(AppReady{true})
+	w.run()
+	w.same("once it is ready without a table", w.ctl.DeclaredTasks(), &protocol.TaskTable{Tasks: []protocol.Task{send}, Others: true})
+}
