@@ -163,7 +163,7 @@ func TestFormsCheckTheParametersOfATask(t *testing.T) {
 	const table = `{"tasks":[{"name":"mail","parameters":{"required":["to"]}}]}`
 	r.Eventually(func() (string, error) { // until a job has reached each worker
 		r.submit(job{ID: rand.Text(), Payload: []byte("announce " + table)})
-		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/flows/orders/tasks", nil)
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/flows/orders/tasks", http.NoBody)
 		return send(r.intake, request)
 	}).Should(MatchJSON(table))
 	r.Eventually(r.view).WithArguments("/flows/orders/submit").Should(ContainSubstring("data-parameters"))
