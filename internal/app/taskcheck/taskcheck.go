@@ -3,8 +3,8 @@
 //
 // Invariants:
 //   - A job is refused only if no announced worker would take it.
-//   - A payload that a worker takes is never changed. A flow recognises a repeated job by its bytes,
-//     so a change could run it again.
+//   - Only a name that no parameter reads is changed. A flow recognises a repeated job by its bytes,
+//     so another change could run it again.
 package taskcheck
 
 import (
@@ -37,22 +37,27 @@ func Find(table *protocol.TaskTable, name string) (Task, error) {
 	return Task{}, nil
 }
 
-// Fit returns a payload whose names the task takes, or an error that lists the task's parameters. If
-// necessary, it renames the members that differ from a parameter only in case, spaces, _ and -.
+// Fit returns a payload whose names the task takes, or an error that lists the task's parameters. It
+// renames the members that differ from a parameter only in case, spaces, _ and -. It does so for a task
+// that takes any name too, which would otherwise use a default in place of such a member.
 // A payload that is not a JSON object is left to the worker.
 func (t Task) Fit(payload []byte) ([]byte, error) {
 	if t.declared.Parameters == nil {
 		return payload, nil
 	}
 	members, isObject := membersOf(payload)
-	if !isObject || len(t.faults(members)) == 0 {
+	if !isObject {
 		return payload, nil
 	}
 	var renamed []byte
 	var copied int
+	names := t.declared.Parameters.Names()
 	for i, m := range members {
+		if t.readsAny(m.name, names) {
+			continue
+		}
 		name, found := t.resembling(m.name)
-		if !found || slices.ContainsFunc(members, func(other member) bool { return other.name == name }) {
+		if !found || slices.ContainsFunc(members, func(other member) bool { return t.reads(other.name, name) }) {
 			continue
 		}
 		members[i].name = name
@@ -62,6 +67,9 @@ func (t Task) Fit(payload []byte) ([]byte, error) {
 	if faults := t.faults(members); len(faults) > 0 {
 		return nil, fmt.Errorf("task %q %s; it takes %s",
 			t.declared.Name, textenc.Shorten(strings.Join(faults, ", and ")), Describe(t.declared.Parameters))
+	}
+	if renamed == nil {
+		return payload, nil
 	}
 	return append(renamed, payload[copied:]...), nil
 }
@@ -76,7 +84,7 @@ func (t Task) faults(members []member) (faults []string) {
 		}
 	}
 	for _, m := range members {
-		if !p.Others && !slices.ContainsFunc(names, func(name string) bool { return t.reads(m.name, name) }) {
+		if !p.Others && !t.readsAny(m.name, names) {
 			faults = append(faults, fmt.Sprintf("has no parameter for %.100q", m.name))
 		}
 	}
@@ -87,6 +95,10 @@ func (t Task) faults(members []member) (faults []string) {
 func (t Task) reads(member, parameter string) bool {
 	anyCase := t.declared.Parameters.AnyCase && parameter != t.declared.Per
 	return member == parameter || anyCase && strings.EqualFold(member, parameter)
+}
+
+func (t Task) readsAny(member string, parameters []string) bool {
+	return slices.ContainsFunc(parameters, func(parameter string) bool { return t.reads(member, parameter) })
 }
 
 // resembling returns the parameter that a name stands for, if there is exactly one.
