@@ -16,8 +16,12 @@ func TestSeeds(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	var total Counts
+	seeds := []uint64{594} // only one seed in a hundred reaches a task's limit of two
 	for seed := range uint64(seedsPerTest) {
-		r := Run(seed+1, Options{})
+		seeds = append(seeds, seed+1)
+	}
+	for _, seed := range seeds {
+		r := Run(seed, Options{})
 		if r.Violation != nil {
 			t.Fatalf("seed %d (%s): %v\nreplay: go run ./runtime/simulation/cmd/sim -seed %d", r.Seed, r.Profile, r.Violation, r.Seed)
 		}
