@@ -246,16 +246,12 @@ func TestFieldRelations(t *testing.T) {
 			options: worker{Concurrency: 8, Window: 8},
 		},
 		{
-			spec:     "concurrency: 9, flowControlWindow: 8",
-			options:  worker{Concurrency: 9, Window: 8},
-			crdError: "greater than flowControlWindow",
-			why:      "it works with fewer handlers, and Go logs that",
+			spec:    "concurrency: 9, flowControlWindow: 8",
+			options: worker{Concurrency: 9, Window: 8},
 		},
 		{
-			spec:     "concurrency: 51",
-			options:  worker{Concurrency: 51},
-			crdError: "greater than flowControlWindow",
-			why:      "Go derives the absent window",
+			spec:    "concurrency: 51",
+			options: worker{Concurrency: 51},
 		},
 	} {
 		t.Run(c.spec, func(t *testing.T) {

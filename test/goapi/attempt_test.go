@@ -25,7 +25,7 @@ func TestHandlerExtendsItsTimeoutAndTheNextAttemptResumes(t *testing.T) {
 			if err := workpulling.SaveCheckpoint(ctx, []byte("half")); err != nil {
 				t.Error(err)
 			}
-			if err := workpulling.SaveCheckpoint(ctx, make([]byte, 64<<10+1)); !errors.Is(err, workpulling.ErrInvalid) {
+			if err := workpulling.SaveCheckpoint(ctx, make([]byte, 1<<20+1)); !errors.Is(err, workpulling.ErrInvalid) {
 				t.Errorf("an oversized checkpoint: %v", err)
 			}
 			<-ctx.Done()

@@ -40,7 +40,7 @@ func TestFailingJobsAreRetriedAndCancelledByFilter(t *testing.T) {
 	s.add(client.Submission{ID: "reminder", Payload: []byte("x"), Delay: time.Hour})
 	s.prints("submit jobs --batch-id may --type mail --lines "+s.file("may", "worse\nworse\nbad\n"), 0)
 	s.prints("submit jobs --batch-id june --type bill --lines "+s.file("june", "worse\n"), 0)
-	s.until("jobs list jobs --state retrying", `(?s)may-1 +scheduled.*may-2 +scheduled.*june-1 +scheduled`)
+	s.until("jobs list jobs --state retrying", `(?s)may-1 +retrying.*may-2 +retrying.*june-1 +retrying`)
 	s.until("jobs list jobs --state dead-lettered", `may-3`)
 
 	for _, mistake := range []string{"", "--all", "--state scheduled", "--state unfinished", "--type=", "may-1 --type mail", "may-1 --dry-run"} {
@@ -61,7 +61,7 @@ func TestCancelWarnsOfRetriesThatMaySucceed(t *testing.T) {
 	t.Parallel()
 	s := startSteeredWith(t, strings.Replace(steeredFlow, "{maxAttempts: 1}", "{backoff: {initialMilliseconds: 900000, maxMilliseconds: 900000}}", 1))
 	s.prints("submit jobs --batch-id may --lines "+s.file("may", "worse\n"), 0)
-	s.until("jobs list jobs --state retrying", `may-1 +scheduled`)
+	s.until("jobs list jobs --state retrying", `may-1 +retrying`)
 	s.prints("suspend jobs --accept-jobs", 0)
 	s.prints("jobs retry jobs --state retrying", 0, `Retried 1 job`)
 	s.prints("jobs cancel jobs --state retrying --dry-run", 0, `includes 1 job that is due`)
