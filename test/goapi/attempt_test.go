@@ -92,8 +92,14 @@ func TestACheckpointAfterTheDrainNamesTheStop(t *testing.T) {
 	})
 }
 
-func TestRetryAfterIsBoundedAndDoesNotGrow(t *testing.T) {
-	for asked, most := range map[time.Duration]time.Duration{0: time.Second, longest: time.Hour} {
+func TestRetryAfterRefusesMoreThanASubmissionsDelay(t *testing.T) {
+	const limit = 3650 * 24 * time.Hour
+	wantError(t, workpulling.RetryAfter(limit, nil), workpulling.ErrDelayed)
+	wantError(t, workpulling.RetryAfter(limit+1, nil), workpulling.ErrInvalid)
+}
+
+func TestRetryAfterIsKeptAndDoesNotGrow(t *testing.T) {
+	for asked, most := range map[time.Duration]time.Duration{0: time.Second, 3 * time.Hour: 3 * time.Hour} {
 		inBubble(t, asked.String(), func(t *testing.T) {
 			p, _ := runProducer(t, workpulling.ProducerOptions{MaxAttempts: 1, Heartbeat: time.Minute})
 			starts := make(chan time.Time, 10)
