@@ -84,6 +84,7 @@ func Run(ctx context.Context, options Options) error {
 type session struct {
 	sending sync.Mutex
 	stream  appv1.Worker_WorkClient
+	leaving sync.Once
 
 	mu       sync.Mutex
 	attempts map[uint64]*attempt
@@ -95,6 +96,11 @@ func (s *session) send(frame *appv1.AppFrame) {
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	_ = s.stream.Send(frame)
+}
+
+// sayLeaving returns when the sidecar has been told that the launcher is stopping.
+func (s *session) sayLeaving() {
+	s.leaving.Do(func() { s.send(&appv1.AppFrame{Leaving: true}) })
 }
 
 func (s *session) find(id uint64) *attempt {
@@ -137,7 +143,7 @@ func (l *launcher) runStream(ctx context.Context) (welcomed bool, err error) {
 	// Without CanCancel, the sidecar would discard a success that follows a cancellation.
 	hello := &appv1.Hello{Version: 1, App: "launcher", Capabilities: append(protocol.CanCancel.Names(), drainnotice.Capability)}
 	s.send(&appv1.AppFrame{Hello: hello, EarlierEnded: true})
-	defer context.AfterFunc(ctx, func() { s.send(&appv1.AppFrame{Leaving: true}) })()
+	defer context.AfterFunc(ctx, s.sayLeaving)()
 	for {
 		frame, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -186,6 +192,9 @@ func (l *launcher) start(lifetime context.Context, s *session, delivery *appv1.D
 		s.mu.Lock()
 		delete(s.attempts, delivery.GetId())
 		s.mu.Unlock()
+		if isClosed(l.shutdown) {
+			s.sayLeaving() // first, or the sidecar would give the freed slot another job
+		}
 		s.send(&appv1.AppFrame{Outcomes: []*appv1.Outcome{outcome}})
 	})
 }
