@@ -64,7 +64,7 @@ func (t Task) Fit(payload []byte) ([]byte, error) {
 		renamed, _ = jsontext.AppendQuote(append(renamed, payload[copied:m.start]...), name) // a table's names are UTF-8
 		copied = m.end
 	}
-	if faults := t.faults(members); len(faults) > 0 {
+	if faults := t.faults(members, names); len(faults) > 0 {
 		return nil, fmt.Errorf("task %q %s; it takes %s",
 			t.declared.Name, textenc.Shorten(strings.Join(faults, ", and ")), Describe(t.declared.Parameters))
 	}
@@ -75,16 +75,15 @@ func (t Task) Fit(payload []byte) ([]byte, error) {
 }
 
 // faults says why the task does not take the members under their present names.
-func (t Task) faults(members []member) (faults []string) {
+func (t Task) faults(members []member, parameters []string) (faults []string) {
 	p := t.declared.Parameters
-	names := p.Names()
 	for _, name := range p.Required {
 		if !slices.ContainsFunc(members, func(m member) bool { return t.reads(m.name, name) }) {
 			faults = append(faults, fmt.Sprintf("needs %.100q", name))
 		}
 	}
 	for _, m := range members {
-		if !p.Others && !t.readsAny(m.name, names) {
+		if !p.Others && !t.readsAny(m.name, parameters) {
 			faults = append(faults, fmt.Sprintf("has no parameter for %.100q", m.name))
 		}
 	}
@@ -93,8 +92,11 @@ func (t Task) faults(members []member) (faults []string) {
 
 // reads reports whether a worker takes a member for a parameter. The producer finds Per only by its exact name.
 func (t Task) reads(member, parameter string) bool {
-	anyCase := t.declared.Parameters.AnyCase && parameter != t.declared.Per
-	return member == parameter || anyCase && strings.EqualFold(member, parameter)
+	ignoresCase := t.declared.Parameters.AnyCase && parameter != t.declared.Per
+	if ignoresCase {
+		return strings.EqualFold(member, parameter)
+	}
+	return member == parameter
 }
 
 func (t Task) readsAny(member string, parameters []string) bool {
